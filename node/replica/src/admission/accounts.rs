@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
-    AccountCommand, AccountOutcome, AccountPage, AccountPosition, Command, Date, EventCursor, EventPage, PolicyName,
-    Rules, StateMachine,
+    AccountCommand, AccountOutcome, AccountPage, AccountPosition, AdjustmentPage, Command, Date, EventCursor,
+    EventPage, PolicyName, Rules, StateMachine,
 };
 use quorate_node_platform::Platform;
 
@@ -73,6 +73,18 @@ impl<P: Platform> Limiter<P> {
         client: &[(String, String)],
     ) -> Result<Option<AccountPage>, UnavailableReason> {
         self.read_counters(|state| state.account(policy, client)).await
+    }
+
+    /// See [`StateMachine::adjustments`].
+    ///
+    /// # Errors
+    /// As [`accounts`](Self::accounts).
+    pub async fn adjustments(
+        &self,
+        policy: &PolicyName,
+        from: AccountPosition,
+    ) -> Result<Option<AdjustmentPage>, UnavailableReason> {
+        self.read_counters(|state| state.adjustments(policy, from)).await
     }
 
     async fn read_counters<T: Send>(

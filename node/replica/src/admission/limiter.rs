@@ -1,7 +1,7 @@
 //! The entry point for the APIs, and what all kinds of requests share.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
@@ -37,6 +37,7 @@ pub struct Limiter<P: Platform> {
     pub(super) recent_denials: RecentDenials,
     pub(super) freshness: Arc<Freshness<P>>,
     pub(crate) usage: Usage<P>,
+    pub(super) refunded_denials: Arc<AtomicU64>,
     awaits_policies: AtomicBool,
 }
 
@@ -47,7 +48,7 @@ impl<P: Platform> Limiter<P> {
         let keys = KeyQueue::new(Arc::clone(&courier));
         let waiters = Arc::new(Waiters::default());
         let leases = Arc::new(Leases::new(Arc::clone(&commits)));
-        let observer = Observer { waiters: Arc::clone(&waiters), leases: Arc::clone(&leases) };
+        let observer = Observer { waiters: Arc::clone(&waiters), leases: Arc::downgrade(&leases) };
         consensus.state().set_observer(Arc::new(observer));
         let freshness = Arc::new(Freshness::new(consensus.clone(), Arc::clone(&courier)));
         let (recent_denials, turns, usage, awaits_policies) = Default::default();
@@ -63,6 +64,7 @@ impl<P: Platform> Limiter<P> {
             recent_denials,
             freshness,
             usage,
+            refunded_denials: Arc::default(),
             awaits_policies,
         }
     }
@@ -214,12 +216,15 @@ impl<P: Platform> Limiter<P> {
 /// Passes on what the applied state changes for this node.
 struct Observer<P: Platform> {
     waiters: Arc<Waiters>,
-    leases: Arc<Leases<P>>,
+    /// Weak, because the leases own the state that owns this.
+    leases: Weak<Leases<P>>,
 }
 
 impl<P: Platform> StateObserver for Observer<P> {
     fn changed(&self, changes: Changes) {
-        self.leases.recall(&changes.recalled_leases);
+        if let Some(leases) = self.leases.upgrade() {
+            leases.recall(&changes.recalled_leases);
+        }
         self.waiters.changed(changes.locks, &changes.called_waiters);
     }
 

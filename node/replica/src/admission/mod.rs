@@ -24,7 +24,9 @@ mod wait;
 
 use std::time::Duration;
 
-pub use decide::{AdjustRequest, AttemptOptions, AttemptResult, AttemptVerdict, CombinedCheck, Reservation};
+pub use decide::{
+    AdjustRequest, AttemptOptions, AttemptResult, AttemptVerdict, CombinedCheck, ReportVerdict, Reservation,
+};
 pub use limiter::Limiter;
 pub use pipeline::Courier;
 pub use set_change::SetRefusal;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prometheus::Histogram;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
-use quorate_limits::{AccountMemory, PolicyId, Rules, StateMachine};
+use quorate_limits::{AccountMemory, PolicyId, ReportIdMemory, Rules, StateMachine};
 use quorate_node_network::gossip;
 use quorate_node_platform::Platform;
 use quorate_node_platform::step_times::StepMetric;
@@ -29,6 +29,8 @@ pub struct Figures {
     pub fullest_share_ppm: u64,
     pub accounts: Vec<AccountMemory>,
     pub events_bytes: u64,
+    pub report_ids: Vec<ReportIdMemory>,
+    pub refunded_denials: u64,
     pub locks: usize,
     pub holds: usize,
     /// By policy and the name of the limit.
@@ -63,6 +65,8 @@ impl<P: Platform> Node<P> {
         Figures {
             accounts: self.consensus.state().read(StateMachine::account_memory),
             events_bytes: self.consensus.state().read(StateMachine::events_bytes),
+            report_ids: self.consensus.state().read(StateMachine::report_ids),
+            refunded_denials: self.limiter.refunded_denials(),
             leases,
             leased_requests,
             ready: self.ready().is_ok(),

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use quorate_limits::feature_level::ACCOUNTS;
+use quorate_limits::feature_level::{ACCOUNTS, INVOICES};
 use quorate_limits::{AccountChange, AccountCommand, AccountOutcome, Adjust, Command, EncodedCommands, PolicyName};
 use quorate_node_platform::Platform;
 
 use super::rematch::Corrections;
 use crate::admission::known_denials::FORGOTTEN;
 use crate::admission::{Limiter, UnavailableReason};
+
+/// The longest id that members below [`INVOICES`] have memory for.
+const LEVEL_4_ID_BYTES_MAX: usize = 64;
 
 /// A grant or a correction.
 #[derive(Clone, Debug)]
@@ -23,6 +26,14 @@ pub struct AdjustRequest {
     pub id: String,
     /// The name of the sender.
     pub by: String,
+    pub note: Option<String>,
+}
+
+impl AdjustRequest {
+    /// The lowest feature level at which it is accepted.
+    pub fn feature_level(&self) -> u32 {
+        if self.note.is_some() || self.id.len() > LEVEL_4_ID_BYTES_MAX { INVOICES } else { ACCOUNTS }
+    }
 }
 
 impl<P: Platform> Limiter<P> {
@@ -37,7 +48,10 @@ impl<P: Platform> Limiter<P> {
     ) -> Result<AccountOutcome, UnavailableReason> {
         let until = P::now() + deadline;
         let (mut rules, mut corrections) = (self.rules_with_accounts(deadline).await?, Corrections::default());
-        let AdjustRequest { policy, client, limit, change, id, by } = request;
+        if !self.reaches(request.feature_level()).await {
+            return Err(UnavailableReason::OlderMembers);
+        }
+        let AdjustRequest { policy, client, limit, change, id, by, note } = request;
         let fingerprint = Adjust::fingerprint(client, limit, *change);
         loop {
             let date = corrections.date().or_else(|| rules.date(self.consensus.clock().now()));
@@ -46,8 +60,11 @@ impl<P: Platform> Limiter<P> {
             };
             corrections.accept_overrides(&mut charge);
             let (limit, id, by) = (limit.clone(), id.clone(), by.clone());
-            let adjust = Adjust { revision, charge, limit, change: *change, id, fingerprint, by };
-            let command = Command::Account(AccountCommand::Adjust(Box::new(adjust)));
+            let adjust = Box::new(Adjust { revision, charge, limit, change: *change, id, fingerprint, by });
+            let command = Command::Account(match note {
+                Some(note) => AccountCommand::AdjustWithNote(adjust, note.clone()),
+                None => AccountCommand::Adjust(adjust),
+            });
             let outcomes = self.commits.submit(EncodedCommands::from_iter([command]), until).await?;
             (corrections.awaits, corrections.is_outdated) = (None, false);
             outcomes.iter().for_each(|outcome| corrections.note(outcome));
@@ -78,6 +95,23 @@ impl<P: Platform> Limiter<P> {
         let outcome = self.one(&self.commits, "to forget a client", command, P::now() + deadline).await?;
         self.forget_denials().await;
         Ok(outcome)
+    }
+
+    /// Forgets those of these accounts that are retired. They deny nothing, so no node has a denial to forget.
+    ///
+    /// # Errors
+    /// When it is not known within `deadline` whether it took effect, or a member runs an older release.
+    pub async fn forget_retired(
+        &self,
+        policy: PolicyName,
+        accounts: Vec<[u8; 16]>,
+        deadline: Duration,
+    ) -> Result<AccountOutcome, UnavailableReason> {
+        if !self.reaches(INVOICES).await {
+            return Err(UnavailableReason::OlderMembers);
+        }
+        let command = Command::Account(AccountCommand::ForgetRetired { policy, accounts });
+        self.one(&self.commits, "to forget retired accounts", command, P::now() + deadline).await
     }
 
     async fn forget_denials(&self) {

@@ -70,6 +70,17 @@ impl<P: Platform> Limiter<P> {
     /// When there is no decision within `deadline`, after waiting. With a key, the same request again is charged only
     /// once.
     pub async fn attempt(&self, request: &Request, options: AttemptOptions, deadline: Duration) -> AttemptResult {
+        self.attempt_as(|attempt| Action::Attempt(attempt), request, options, deadline).await
+    }
+
+    /// `action` says how the attempt is sent, unless it may wait.
+    pub(super) async fn attempt_as(
+        &self,
+        action: fn(&Attempt) -> Action<'_>,
+        request: &Request,
+        options: AttemptOptions,
+        deadline: Duration,
+    ) -> AttemptResult {
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
         if !self.reaches(RESERVATIONS).await {
@@ -85,7 +96,7 @@ impl<P: Platform> Limiter<P> {
         let owner = reservation.and_then(|reservation| reservation.owner);
         let attempt = Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve, owner };
         let answer = match reserve.filter(|reserve| reserve.wait_ns > 0) {
-            None => self.attempt_once(request, &attempt, deadline, &mut None).await,
+            None => self.attempt_once(request, action(&attempt), deadline, &mut None).await,
             Some(reserve) => self.attempt_and_wait(request, attempt, reserve, deadline).await,
         };
         if let Ok(Ok(AttemptVerdict { verdict, .. })) = &answer {
@@ -123,7 +134,7 @@ impl<P: Platform> Limiter<P> {
             }
             attempt.reserve = Some(Reserve { wait_ns: nanos(left()), ..reserve });
             let (rules, waited) = (self.consensus.state().rules(), P::now().saturating_duration_since(began));
-            let mut answer = self.attempt_once(request, &attempt, deadline, &mut client).await?;
+            let mut answer = self.attempt_once(request, Action::Attempt(&attempt), deadline, &mut client).await?;
             let Ok(AttemptVerdict { verdict, reservation, is_queued, .. }) = &mut answer else { return Ok(answer) };
             // The client counts from the moment at which it sent the request.
             *reservation = reservation.map(|(id, ttl)| (id, ttl + waited));
@@ -207,12 +218,12 @@ impl<P: Platform> Limiter<P> {
     async fn attempt_once(
         &self,
         request: &Request,
-        attempt: &Attempt,
+        action: Action<'_>,
         deadline: Duration,
         client: &mut Option<WaitingClient<P>>,
     ) -> AttemptResult {
         let to_verdict = |evaluated: Evaluated<'_>| self.to_attempt_verdict(request, evaluated);
-        self.evaluate_alone(request, Action::Attempt(attempt), (P::now(), deadline), client, to_verdict).await
+        self.evaluate_alone(request, action, (P::now(), deadline), client, to_verdict).await
     }
 
     pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated<'_>) -> AttemptResult {

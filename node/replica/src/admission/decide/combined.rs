@@ -69,7 +69,7 @@ impl<P: Platform> Limiter<P> {
         }
         // Only the log remembers ids, so a single attempt rules out the way that writes nothing.
         let any_attempt = positions.iter().find_map(|at| checks[*at].attempt());
-        let mut outcomes = match self.send(action(any_attempt.as_ref()), &matched, commands, until).await {
+        let mut outcomes = match self.send(action(any_attempt.as_ref()), &rules, &matched, commands, until).await {
             // Reads and repeated denials need no disk, so they have answers by themselves.
             Err(UnavailableReason::DiskFull) => return results,
             outcomes => outcomes,

@@ -12,6 +12,7 @@ use quorate_limits::{
 };
 use quorate_node_platform::{Instant, Platform};
 
+use super::refunds::may_charge_accounts;
 use super::rematch::{Corrections, DESCRIPTORS_AT_ONCE, match_yielding};
 use crate::admission::pipeline::Outcomes;
 use crate::admission::usage::LastPolicy;
@@ -37,6 +38,19 @@ pub enum Action<'a> {
     Reset,
     /// Its revision and charges are replaced by those of the match.
     Attempt(&'a Attempt),
+    /// An attempt whose key is remembered as that of a report.
+    Report(&'a Attempt),
+    /// Like `Decide` and `Attempt`, but a charge that follows a denial is [given back](super::refunds).
+    DecideForGateway,
+    AttemptForGateway(&'a Attempt),
+}
+
+impl Action<'_> {
+    /// Whether it is a decision without options, which a node may make by itself.
+    #[inline]
+    pub fn decides(self) -> bool {
+        matches!(self, Self::Decide | Self::DecideForGateway)
+    }
 }
 
 /// The outcome that stands for a request, and how the request was matched for it. Both are large, so they stay where they are
@@ -76,7 +90,8 @@ impl<P: Platform> Limiter<P> {
         let (began, mut commands) = (P::now(), EncodedCommands::default());
         encode(&mut commands, action, &matched).map_err(UnavailableReason::TooLarge)?;
         {
-            let mut outcomes = self.send(action, std::slice::from_ref(&matched), commands, began + deadline).await;
+            let mut outcomes =
+                self.send(action, &rules, std::slice::from_ref(&matched), commands, began + deadline).await;
             let outcome = outcome_at(&mut outcomes, 0, UnavailableReason::Internal);
             if let Some(evaluation) = self.conclude(action, &rules, &mut matched, outcome, began + deadline / 2) {
                 return to_verdict(evaluation?);
@@ -144,11 +159,12 @@ impl<P: Platform> Limiter<P> {
             let mut outcomes = match client.take() {
                 None if matched.len() > 1 && commands.bytes() > TURN_BYTES_MIN => {
                     let mut outcomes = Outcomes::new();
-                    let sent = Box::pin(self.send_in_turns(action, (&matched, commands), until, &mut outcomes)).await;
+                    let sent =
+                        Box::pin(self.send_in_turns(action, &rules, (&matched, commands), until, &mut outcomes)).await;
                     missing = sent.err().unwrap_or(missing);
                     Ok(outcomes)
                 }
-                None => self.send(action, &matched, commands, until).await,
+                None => self.send(action, &rules, &matched, commands, until).await,
                 Some(waiting) => waiting.send(commands, until).await.map(|(outcomes, waiting)| {
                     *client = Some(waiting);
                     outcomes
@@ -269,7 +285,7 @@ impl<P: Platform> Limiter<P> {
         request: &Request,
         matched: &Matched,
     ) -> Option<Outcome> {
-        matches!(action, Action::Decide).then(|| self.decide_here(rules, request, matched))?.map(Outcome::Decided)
+        action.decides().then(|| self.decide_here(rules, request, matched))?.map(Outcome::Decided)
     }
 
     /// Sends a large batch in several log entries, one after the other, so that other requests wait for only one of them.
@@ -279,6 +295,7 @@ impl<P: Platform> Limiter<P> {
     async fn send_in_turns(
         &self,
         action: Action<'_>,
+        rules: &Arc<Rules>,
         (mut matched, all): (&[Matched], EncodedCommands),
         until: Instant<P>,
         outcomes: &mut Outcomes,
@@ -293,7 +310,7 @@ impl<P: Platform> Limiter<P> {
         }
         for commands in self.commits.keep(turns)? {
             let turn = matched.split_off(..commands.count()).ok_or(UnavailableReason::Internal)?;
-            let answered = self.send(action, turn, commands, until).await?;
+            let answered = self.send(action, rules, turn, commands, until).await?;
             if answered.len() != turn.len() {
                 return Err(UnavailableReason::Internal);
             }
@@ -305,15 +322,15 @@ impl<P: Platform> Limiter<P> {
     pub(super) async fn send(
         &self,
         action: Action<'_>,
+        rules: &Arc<Rules>,
         matched: &[Matched],
         commands: EncodedCommands,
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
-        // Nothing would be charged, so no log entry is needed.
-        let charges_nothing = matched
-            .iter()
-            .flat_map(|matched| &matched.charges)
-            .all(|charge| (charge.hits == 0 && !charge.has_cost()) || charge.counters.is_empty());
+        // Then no log entry is needed. A cost of 0 still gives an account its keys, and its denial may write an event.
+        let changes_nothing = matched.iter().flat_map(|matched| &matched.charges).all(|charge| {
+            (charge.hits == 0 && !charge.has_cost() && charge.terms().is_none()) || charge.counters.is_empty()
+        });
         let is_denied = |outcome: &Outcome| matches!(outcome, Outcome::Decided(decision) if !decision.admitted);
         match action {
             Action::Check(Consistency::Local) => {
@@ -321,16 +338,28 @@ impl<P: Platform> Limiter<P> {
                 let read = state.read_when_complete(|state| {
                     matched.iter().map(|matched| state.evaluate(now, &command(action, matched))).collect()
                 });
-                P::timeout(until.saturating_duration_since(P::now()), read).await.ok_or(UnavailableReason::Deadline)
+                let left = until.saturating_duration_since(P::now());
+                return P::timeout(left, read).await.ok_or(UnavailableReason::Deadline);
             }
-            Action::Check(Consistency::Linearizable) => self.reads.submit(commands, until).await,
-            Action::Decide if charges_nothing => self.reads.submit(commands, until).await,
-            Action::Decide if self.would_deny(matched) => match self.reads.submit(commands.clone(), until).await {
-                Ok(outcomes) if outcomes.iter().all(is_denied) => Ok(outcomes),
-                // The leader knows better, or does not answer.
-                _ => self.commits.submit(commands, until).await,
-            },
-            Action::Decide | Action::Reset | Action::Attempt(_) => self.commits.submit(commands, until).await,
+            Action::Check(Consistency::Linearizable) => return self.reads.submit(commands, until).await,
+            _ if action.decides() && changes_nothing => return self.reads.submit(commands, until).await,
+            _ if action.decides() && self.would_deny(matched) => {
+                // Otherwise the leader knows better, or does not answer.
+                if let Ok(outcomes) = self.reads.submit(commands.clone(), until).await
+                    && outcomes.iter().all(is_denied)
+                {
+                    return Ok(outcomes);
+                }
+            }
+            _ => {}
+        }
+        match (action, matched) {
+            (Action::DecideForGateway | Action::AttemptForGateway(_), [matched])
+                if is_given_back(rules, &matched.charges) =>
+            {
+                Box::pin(self.commit_for_gateway(rules, matched, commands, until)).await
+            }
+            _ => self.commits.submit(commands, until).await,
         }
     }
 
@@ -392,8 +421,12 @@ fn encode(commands: &mut EncodedCommands, action: Action<'_>, matched: &Matched)
 
 pub(super) fn push(commands: &mut EncodedCommands, action: Action<'_>, matched: &Matched) {
     match action {
-        Action::Decide | Action::Check(_) => commands.push_decide(matched.revision, &matched.charges),
-        Action::Reset | Action::Attempt(_) => commands.push(&command(action, matched)),
+        Action::Decide | Action::DecideForGateway | Action::Check(_) => {
+            commands.push_decide(matched.revision, &matched.charges);
+        }
+        Action::Reset | Action::Attempt(_) | Action::AttemptForGateway(_) | Action::Report(_) => {
+            commands.push(&command(action, matched));
+        }
     }
 }
 
@@ -401,11 +434,21 @@ fn command(action: Action<'_>, matched: &Matched) -> Command {
     let (revision, charges) = (matched.revision, matched.charges.clone());
     match action {
         Action::Reset => Command::Reset { revision, charges },
-        Action::Decide | Action::Check(_) => Command::Decide { revision, charges },
-        Action::Attempt(attempt) => {
+        Action::Decide | Action::DecideForGateway | Action::Check(_) => Command::Decide { revision, charges },
+        Action::Attempt(attempt) | Action::AttemptForGateway(attempt) => {
             ReservationCommand::Attempt(Box::new(Attempt { revision, charges, ..attempt.clone() })).into()
         }
+        Action::Report(report) => {
+            ReservationCommand::Report(Box::new(Attempt { revision, charges, ..report.clone() })).into()
+        }
     }
+}
+
+/// Whether a request that may charge an account is denied if there is no decision in time.
+#[inline]
+fn is_given_back(rules: &Rules, charges: &[Charge]) -> bool {
+    may_charge_accounts(charges)
+        && unavailable(UnavailableReason::Deadline, rules, charges).on_unavailable == OnUnavailable::Deny
 }
 
 /// Allows the request only if at least one enforced policy matches, and all of them set `Allow`. A report must be sent again, and

@@ -1,11 +1,14 @@
-//! Decides requests: checks, resets and attempts. All of them take the same way through [`evaluation`].
+//! Decides requests: checks, resets, attempts and reports. All of them take the same way through [`evaluation`].
 
 mod adjustments;
 mod attempts;
 mod combined;
 mod evaluation;
+mod gateways;
 mod local;
+mod refunds;
 mod rematch;
+mod reports;
 
 use std::mem;
 use std::sync::Arc;
@@ -19,12 +22,13 @@ pub use self::attempts::{AttemptOptions, AttemptResult, AttemptVerdict, Reservat
 pub use self::combined::CombinedCheck;
 use self::evaluation::{Action, Evaluated, Evaluation};
 use self::local::lease_id;
+pub use self::reports::ReportVerdict;
 use super::known_denials::FORGOTTEN;
 use super::usage::LastPolicy;
 use super::{Consistency, Limiter, Unavailable, Verdict};
 
 impl<P: Platform> Limiter<P> {
-    /// Decides a request. It is charged if it is admitted, and changes nothing if it is denied. With 0 hits it only
+    /// Decides a request. It is charged if it is admitted, and charges nothing if it is denied. With 0 hits it only
     /// reads, like [`check`](Self::check).
     ///
     /// # Errors
@@ -91,7 +95,7 @@ impl<P: Platform> Limiter<P> {
         let (Outcome::Decided(decision) | Outcome::Recalled(decision)) = outcome else {
             return Err(self.courier.unexpected.note("for a decision", outcome).into());
         };
-        if matches!(action, Action::Decide) {
+        if action.decides() {
             self.usage.note_next(last, rules, request, (matched, decision));
             if matched.is_leased && decision.admitted && !is_local {
                 self.leases.note_admitted(rules, matched, || lease_id::<P>(rules, request));

@@ -74,7 +74,7 @@ impl<P: Platform> Courier<P> {
             number += 1;
             let (id, part) = self.opening(number);
             let opened = match EncodedPart::new(&part) {
-                Ok(part) => self.deliver(&part, P::now() + OPEN_TIMEOUT).await,
+                Ok(part) => self.deliver(&part, P::now() + OPEN_TIMEOUT, Duration::ZERO).await,
                 Err(too_large) => Err(UnavailableReason::TooLarge(too_large)),
             };
             self.disk_is_full.store(opened == Err(UnavailableReason::DiskFull), Ordering::Relaxed);
@@ -112,19 +112,21 @@ impl<P: Platform> Courier<P> {
         self.session.begun().await;
     }
 
-    /// Commits commands. Each counts once.
+    /// Commits commands. Each counts once. If they may have reached a leader by `until`, they are sent for `grace` longer,
+    /// to learn their outcomes.
     ///
     /// # Errors
-    /// When the outcome is unknown by `until`; the commands may have been applied. When they were refused, or are too
+    /// When the outcome is unknown by then; the commands may have been applied. When they were refused, or are too
     /// large.
     pub async fn commit(
         &self,
         commands: &EncodedCommands,
         until: Instant<P>,
+        grace: Duration,
     ) -> Result<EncodedOutcomes, UnavailableReason> {
         let numbered = self.number(until).await?;
         let part = EncodedPart::of_commands(numbered.id, numbered.sequence, commands);
-        match self.deliver(&part.map_err(UnavailableReason::TooLarge)?, until).await? {
+        match self.deliver(&part.map_err(UnavailableReason::TooLarge)?, until, grace).await? {
             PartOutcome::Applied(outcomes) if outcomes.count() == commands.count() => Ok(outcomes),
             PartOutcome::UnknownSession => {
                 if self.session.end(numbered.id) {
@@ -154,7 +156,7 @@ impl<P: Platform> Courier<P> {
     /// When it is unknown by `until` whether that was recorded.
     pub async fn decommission(&self, member: u64, until: Instant<P>) -> Result<DecommissionOutcome, UnavailableReason> {
         let part = EncodedPart::new(&Part::Decommission { node: member }).map_err(UnavailableReason::TooLarge)?;
-        match self.deliver(&part, until).await? {
+        match self.deliver(&part, until, Duration::ZERO).await? {
             PartOutcome::Decommission(leaving) => Ok(leaving),
             other => Err(self.unexpected.note("to decommission a member", &other)),
         }
@@ -164,8 +166,13 @@ impl<P: Platform> Courier<P> {
     ///
     /// # Errors
     /// When there is no answer by `until`, or when the part was refused and never accepted.
-    async fn deliver(&self, part: &EncodedPart, until: Instant<P>) -> Result<PartOutcome, UnavailableReason> {
-        self.until_answered(until, travel_time(part.as_bytes().len()), |leader| {
+    async fn deliver(
+        &self,
+        part: &EncodedPart,
+        until: Instant<P>,
+        grace: Duration,
+    ) -> Result<PartOutcome, UnavailableReason> {
+        self.until_answered(until, grace, travel_time(part.as_bytes().len()), |leader| {
             let part = part.clone();
             async move {
                 if leader == self.consensus.link().me() {
@@ -199,7 +206,7 @@ impl<P: Platform> Courier<P> {
     ) -> Result<(Vec<Outcome>, u64), UnavailableReason> {
         let list = commands.to_list();
         let answered = self
-            .until_answered(until, travel_time(list.len()), |leader| {
+            .until_answered(until, Duration::ZERO, travel_time(list.len()), |leader| {
                 let list = list.clone();
                 async move {
                     if leader == self.consensus.link().me() {
@@ -227,13 +234,15 @@ impl<P: Platform> Courier<P> {
     }
 
     /// Tries one leader after the other until one answers or `until` has passed. An attempt ends early when another
-    /// leader is known. `transfer_time` is how long its message may take to arrive.
+    /// leader is known. Once an attempt has begun, `grace` extends the time. `transfer_time` is how long its message
+    /// may take to arrive.
     ///
     /// # Errors
     /// When no leader answered. When the leader's disk is full, unless an earlier attempt may have succeeded.
     async fn until_answered<T, F>(
         &self,
         until: Instant<P>,
+        grace: Duration,
         transfer_time: Duration,
         attempt: impl Fn(u64) -> F,
     ) -> Result<T, UnavailableReason>
@@ -243,7 +252,8 @@ impl<P: Platform> Courier<P> {
     {
         let (mut hint, mut is_unknown) = (None, false);
         loop {
-            let remaining = until.saturating_duration_since(P::now());
+            let with_grace = (until + grace).saturating_duration_since(P::now());
+            let remaining = if is_unknown { with_grace } else { with_grace.saturating_sub(grace) };
             if remaining.is_zero() {
                 return Err(UnavailableReason::Deadline);
             }
@@ -254,7 +264,7 @@ impl<P: Platform> Courier<P> {
                 let found = P::timeout(remaining, self.consensus.leader_other_than(None)).await;
                 found.flatten().ok_or(UnavailableReason::Deadline)?
             };
-            let try_it = P::timeout(remaining.min(ATTEMPT_TIMEOUT + transfer_time), attempt(leader));
+            let try_it = P::timeout(with_grace.min(ATTEMPT_TIMEOUT + transfer_time), attempt(leader));
             // A hint can be newer than what this node knows, so only a change of the known leader ends the attempt. That
             // leader may be silent, as this node itself is while it leads no majority.
             let last = known.or_else(|| self.consensus.last_leader()).or(Some(leader));

@@ -24,6 +24,9 @@ const WAITING_BYTES_MAX: usize = 8 << 20;
 /// A KiB has about 40 commands.
 const PACE: Pace = Pace { gap_per_kib: Duration::from_millis(2), large_max: LARGE_PARTS_IN_FLIGHT_MAX };
 
+/// How long after their deadline the outcomes of [followed](Outbox::submit_and_follow) commands are awaited.
+const FOLLOWED_FOR: Duration = Duration::from_secs(10);
+
 /// One for each command. Most callers have a single one.
 pub type Outcomes = SmallVec<[Outcome; 1]>;
 
@@ -41,6 +44,8 @@ pub enum Purpose {
 struct Item<I> {
     commands: EncodedCommands,
     until: I,
+    /// Whether its caller awaits the outcomes beyond `until`.
+    is_followed: bool,
     reply: Reply,
     /// The request, if it is traced.
     span: Option<Span>,
@@ -89,18 +94,36 @@ impl<P: Platform> Outbox<P> {
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
         let (reply, outcomes) = oneshot::channel();
-        {
-            let mut waiting = self.waiting.lock();
-            waiting.enter(commands.count(), commands.bytes())?;
-            waiting.items.push_back(Item { commands, until, reply, span: Span::current() });
-            self.begin_part(waiting);
-        }
-        self.pacer.arrived();
+        self.add(Item { commands, until, is_followed: false, reply, span: Span::current() })?;
         match P::timeout(until.saturating_duration_since(P::now()), outcomes).await {
             Some(Ok(outcomes)) => outcomes,
             // The node is shutting down, or the deadline has passed.
             Some(Err(_)) | None => Err(UnavailableReason::Deadline),
         }
+    }
+
+    /// Like [`submit`](Self::submit), but commands that were sent by `until` are answered for up to [`FOLLOWED_FOR`] longer.
+    ///
+    /// # Errors
+    /// When too many commands wait already.
+    pub fn submit_and_follow(
+        self: &Arc<Self>,
+        commands: EncodedCommands,
+        until: Instant<P>,
+    ) -> Result<oneshot::Receiver<Result<Outcomes, UnavailableReason>>, UnavailableReason> {
+        let (reply, outcomes) = oneshot::channel();
+        self.add(Item { commands, until, is_followed: true, reply, span: Span::current() })?;
+        Ok(outcomes)
+    }
+
+    #[inline]
+    fn add(self: &Arc<Self>, item: Item<Instant<P>>) -> Result<(), UnavailableReason> {
+        let mut waiting = self.waiting.lock();
+        waiting.enter(item.commands.count(), item.commands.bytes())?;
+        waiting.items.push_back(item);
+        self.begin_part(waiting);
+        self.pacer.arrived();
+        Ok(())
     }
 
     /// Counts commands as waiting while their caller keeps them, so that the same bound limits their memory.
@@ -134,9 +157,10 @@ impl<P: Platform> Outbox<P> {
     fn take(self: &Arc<Self>) -> (Vec<Item<Instant<P>>>, InFlight<P>) {
         let mut waiting = self.waiting.lock();
         let (mut items, mut count, mut bytes) = (Vec::new(), 0, 0);
-        while let Some(Item { commands, reply, .. }) = waiting.items.front() {
-            // The caller has given up.
-            let is_given_up = reply.is_closed();
+        let now = P::now();
+        while let Some(Item { commands, until, is_followed, reply, .. }) = waiting.items.front() {
+            // The caller has given up, or only waits to learn whether the commands were sent.
+            let is_given_up = reply.is_closed() || (*is_followed && *until <= now);
             let (more, larger) = (count + commands.count(), bytes + commands.bytes());
             if !is_given_up && !items.is_empty() && (more > PART_COMMANDS_MAX || larger > BATCH_BYTES_TARGET) {
                 break;
@@ -157,6 +181,7 @@ impl<P: Platform> Outbox<P> {
 
     async fn send(&self, items: Vec<Item<Instant<P>>>) {
         let Some(until) = items.iter().map(|item| item.until).max() else { return };
+        let grace = if items.iter().any(|item| item.is_followed) { FOLLOWED_FOR } else { Duration::ZERO };
         let mut commands = EncodedCommands::with_capacity(items.iter().map(|item| item.commands.bytes()).sum());
         let (mut replies, mut traced) = (Vec::with_capacity(items.len()), Vec::new());
         for item in items {
@@ -167,7 +192,7 @@ impl<P: Platform> Outbox<P> {
         let span = Span::shared("ask the leader", &traced);
         match self.purpose {
             Purpose::Commit => {
-                let outcomes = in_span(span, self.courier.commit(&commands, until)).await;
+                let outcomes = in_span(span, self.courier.commit(&commands, until, grace)).await;
                 let decoder = outcomes.as_ref().map(EncodedOutcomes::iter).map_err(|reason| *reason);
                 self.reply(
                     &commands,

@@ -1,0 +1,61 @@
+//! Reports: charges for what was spent already. One with an id counts once.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_limits::feature_level::ACCOUNTS;
+use quorate_limits::{Attempt, Outcome, Request, RequestKey, ReservationOutcome, SmallVec};
+use quorate_node_platform::Platform;
+
+use super::evaluation::{Action, Evaluated};
+use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict};
+
+#[derive(Clone, Debug)]
+pub struct ReportVerdict {
+    pub verdict: Verdict,
+    /// Whether its key had counted already, so that nothing was charged.
+    pub is_repeated: bool,
+}
+
+/// The inner error is an outcome that is no verdict.
+type ReportResult = Result<Result<ReportVerdict, ReservationOutcome>, Unavailable>;
+
+impl<P: Platform> Limiter<P> {
+    /// Charges a request whose descriptors are reports.
+    ///
+    /// # Errors
+    /// When it is not known within `deadline` whether it was charged. With a key, the same request again is charged only
+    /// once.
+    pub async fn report(&self, request: &Request, key: Option<RequestKey>, deadline: Duration) -> ReportResult {
+        if key.is_none() {
+            return Ok(Ok(ReportVerdict { verdict: self.decide(request, deadline).await?, is_repeated: false }));
+        }
+        self.check_joined(&self.consensus.state().rules())?;
+        // Before the level chooses the command, because a new cluster learns its level a moment after it is ready.
+        if !self.reaches(ACCOUNTS).await {
+            return Err(UnavailableReason::OlderMembers.into());
+        }
+        let attempt =
+            Attempt { revision: 0, charges: SmallVec::new(), partial: false, key, reserve: None, owner: None };
+        let action = if self.consensus.state().feature_level().remembers_reports() {
+            Action::Report(&attempt)
+        } else {
+            Action::Attempt(&attempt)
+        };
+        let to_verdict = |evaluated: Evaluated<'_>| self.to_report_verdict(request, evaluated);
+        self.evaluate_alone(request, action, (P::now(), deadline), &mut None, to_verdict).await
+    }
+
+    fn to_report_verdict(&self, request: &Request, evaluated: Evaluated<'_>) -> ReportResult {
+        if let Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)) = &mut *evaluated.outcome {
+            let verdict = Verdict::new(Arc::clone(evaluated.rules), mem::take(evaluated.matched), mem::take(decision));
+            return Ok(Ok(ReportVerdict { verdict, is_repeated: true }));
+        }
+        let is_repeated = matches!(evaluated.outcome, Outcome::Reservation(ReservationOutcome::Repeated(_)));
+        Ok(self.to_attempt_verdict(request, evaluated)?.map(|attempted| {
+            attempted.verdict.note(&self.usage, request);
+            ReportVerdict { verdict: attempted.verdict, is_repeated }
+        }))
+    }
+}
