@@ -25,11 +25,18 @@ paths:
         The list reflects everything that was acknowledged before the request, so it needs a leader. Its pages contain each
         account that existed throughout exactly once.
 
-        With `endedAfter`, `endedBy` or both, it lists the ended periods with `endedAfter < end <= endedBy` instead.
+        With `endedAfter`, `endedBy` or both, it lists the ended periods with `endedAfter < end <= endedBy` instead. Such a
+        list says whether it is [complete](../accounts.md#statements): JSON in `complete`, `pending` and `lost`, and both formats
+        in headers. For an invoice, send `complete=true` and check that nothing is lost. Below feature level 5, a list has none of
+        these.
 
         CSV is streamed, with a column `client.KEY` for each key, and then
         `name,unit,start,end,limit,granted,used,reserved,overage,final`. Names are [escaped](../http.md#csv), so use JSON if you
-        need them unchanged. If an export fails midway, the node breaks off the response, and HTTP clients report an error.
+        need them unchanged. If an export fails midway, or a complete one loses periods meanwhile, the node breaks off the
+        response, and HTTP clients report an error.
+
+        `key.KEY` selects every period whose client has that value, also [retired](../accounts.md#retired-accounts) ones with further keys.
+        If the query names all `countBy` keys, the open periods include a count that began before the policy got `accounts`.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       - name: endedAfter
@@ -40,6 +47,10 @@ paths:
         in: query
         description: Only periods that ended at or before this time.
         schema: {type: string, format: date-time}
+      - name: complete
+        in: query
+        description: With `true`, a list that is `pending` gets 409. Only with `endedAfter` or `endedBy`. Needs feature level 5.
+        schema: {type: boolean, default: false}
       - name: name
         in: query
         description: Only the periods of this limit.
@@ -50,23 +61,45 @@ paths:
         schema: {type: string}
       - name: top
         in: query
-        description: Only this many periods, those nearest to their limits first. Not with `after` or `limit`.
+        description: Only this many periods, those nearest to their limits first and retired ones last. A balance counts from its latest grant. Not with `after` or `limit`.
         schema: {type: integer, minimum: 1, maximum: 1000}
-      - name: after
+      - &after
+        name: after
         in: query
         description: '`next` from the previous page. Continue until `next` is `null`.'
         schema: {type: string}
-      - name: limit
+      - &limit
+        name: limit
         in: query
         description: The page size. A page may be shorter if the names are long.
         schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
-      - name: format
+      - &format
+        name: format
         in: query
         description: CSV has no pages, so it takes neither `after` nor `limit`.
         schema: {type: string, enum: [json, csv], default: json}
+      - name: columns
+        in: query
+        description: Adds the columns `planLimit,soft,retired,override,keys` to CSV. `keys` is a JSON object.
+        schema: {type: string, enum: [all]}
+      - &bom
+        name: bom
+        in: query
+        description: Whether CSV begins with a byte order mark, without which Excel does not read it as UTF-8.
+        schema: {type: boolean, default: false}
       responses:
         '200':
           description: The periods.
+          headers: &completeness
+            Quorate-Complete:
+              description: Only for ended periods. Whether the list is complete.
+              schema: {type: string, enum: ['true', 'false']}
+            Quorate-Pending:
+              description: Why it is not complete yet, separated by commas.
+              schema: {type: string, examples: ['not_ended,not_final']}
+            Quorate-Lost:
+              description: Why it may never be complete, separated by commas.
+              schema: {type: string, examples: [dropped]}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PeriodList'}
@@ -78,7 +111,13 @@ paths:
           content: &error
             application/json:
               schema: {$ref: '#/components/schemas/Error'}
-        '503': {$ref: '#/components/responses/ReadTimedOut'}
+        '409':
+          description: With `complete=true`, the span has not ended or a period in it is not final (`pending`). Try again later.
+          headers: *completeness
+          content: *error
+        '503':
+          description: The read timed out, or `complete=true` needs newer members (`older_members`).
+          content: *error
     delete:
       operationId: deleteAccount
       summary: Deletes one client's periods and balances.
@@ -88,6 +127,9 @@ paths:
       description: |
         The query names all `countBy` keys, with the values as the list shows them: a network, not one of its addresses. The
         client's events stay, and the ids of its adjustments stay used.
+
+        From feature level 5 it also deletes every retired account that has all the given keys, whatever other keys it has. The
+        node that gets the request logs each deleted period with its figures.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       responses:
@@ -100,6 +142,55 @@ paths:
         '404': *no-accounts
         '503': {$ref: '#/components/responses/OutcomeUnknown'}
 
+  /v1/accounts/{namespace}/{policy}/adjustments:
+    parameters:
+    - $ref: '#/components/parameters/Namespace'
+    - $ref: '#/components/parameters/AccountPolicy'
+    get:
+      operationId: listAdjustments
+      summary: Lists the adjustments of all clients of a policy.
+      servers: *both
+      security: *read
+      description: |
+        The list has every [adjustment](../accounts.md#adjustments) that is still kept, in no particular order. One of a deleted
+        client has no `client`, so no `key.KEY` selects it.
+
+        `endedAfter` and `endedBy` select by the end of the adjusted period, even if that is still open. They leave out the
+        adjustments of balances, and those from before feature level 5.
+
+        CSV is streamed, with a column `client.KEY` for each key, and then
+        `id,name,time,by,grant,used,note,start,end,before.limit,before.planLimit,before.granted,before.used,before.reserved`.
+        Texts are [escaped](../http.md#csv).
+      parameters:
+      - $ref: '#/components/parameters/AccountClient'
+      - name: endedAfter
+        in: query
+        description: Only the adjustments of periods that end after this time.
+        schema: {type: string, format: date-time}
+      - name: endedBy
+        in: query
+        description: Only the adjustments of periods that end at or before this time.
+        schema: {type: string, format: date-time}
+      - name: name
+        in: query
+        description: Only the adjustments of this limit.
+        schema: {type: string}
+      - *after
+      - *limit
+      - *format
+      - *bom
+      responses:
+        '200':
+          description: The adjustments.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/AdjustmentList'}
+            text/csv:
+              schema: {type: string}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '404': *no-accounts
+        '503': {$ref: '#/components/responses/ReadTimedOut'}
+
   /v1/accounts/{namespace}/{policy}:adjust:
     parameters:
     - $ref: '#/components/parameters/Namespace'
@@ -110,7 +201,8 @@ paths:
       servers: *admin
       security: *adjust
       description: |
-        An [adjustment](../accounts.md#adjustments) creates the account if necessary.
+        An [adjustment](../accounts.md#adjustments) creates the account if necessary. From feature level 5 it creates none whose
+        name has an invisible character or a space at one end, because that is almost always a mistake in copying.
 
         ```sh
         curl 127.0.0.1:20101/v1/accounts/default/teams:adjust -d '{"id":"pay-81","client":{"team":"search"},"name":"credit","grant":5000}'
@@ -130,10 +222,12 @@ paths:
         '400': {$ref: '#/components/responses/Invalid'}
         '404': *no-accounts
         '409':
-          description: The `id` was used for a different adjustment. Nothing was changed.
+          description: >-
+            The `id` was used for a different adjustment (`id_reused`), or the grant would exceed 9 × 10^15 (`out_of_bounds`).
+            Nothing was changed.
           content: *error
         '503':
-          description: The outcome is unknown. Retry with the same `id`.
+          description: The outcome is unknown, or `note` or a long `id` needs newer members (`older_members`). Retry with the same `id`.
           content: *error
         '507':
           description: The policy's [share of counters](../../guides/capacity.md#accounts-and-events) is full. Nothing was changed.
@@ -149,8 +243,14 @@ paths:
       security: *read
       description: |
         An [event](../accounts.md#events) says that an account has reached a threshold. Events of domains that the token does not
-        list are left out.
+        list are left out, and so are those that `policy` or `key.KEY` does not select. The cursor passes them all the same, so
+        keep one cursor for each filter. Give the values as events show them: a network, not one of its addresses.
       parameters:
+      - name: policy
+        in: query
+        description: Only the events of the policy with this name.
+        schema: {type: string}
+      - $ref: '#/components/parameters/AccountClient'
       - name: after
         in: query
         description: '`next` from the previous response. If it is absent or empty, the list starts at the oldest event.'

@@ -130,7 +130,7 @@ paths:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
             Quorate-Role: {$ref: '#/components/headers/Role'}
             X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
-          content: &answer
+          content:
             application/json:
               schema: {$ref: '#/components/schemas/CheckAnswer'}
         '503':
@@ -157,12 +157,14 @@ paths:
             example: {descriptors: [[{key: client_id, value: a}]], costs: {tokens: 1730}, id: call-81}
       responses:
         '200':
-          description: Every matching limit was charged in full.
+          description: Every matching limit was charged in full, now or by an earlier copy. If none took it, `recorded` is `false`.
           headers: *admitted-headers
-          content: *answer
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ReportAnswer'}
         '400': *invalid
         '409':
-          description: The `id` was used for a different report (`id_reused`). Nothing was charged.
+          description: The `id` was used for a different report in the last 60 seconds (`id_reused`). Nothing was charged.
           content: *error
         '503':
           description: The report was not recorded, or that is unknown, even if the policies fail open. Retry with the same `id`.

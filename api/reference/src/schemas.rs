@@ -27,13 +27,13 @@ fn add_requests(generator: &mut SchemaGenerator) {
 
 fn add_responses(generator: &mut SchemaGenerator) {
     add!(generator;
-        http::CheckAnswer, http::BatchAnswer, http::CombinedAnswer, http::SettledAnswer, http::Problem,
+        http::CheckAnswer, http::BatchAnswer, http::CombinedAnswer, http::ReportAnswer, http::SettledAnswer, http::Problem,
         http::RateResult, http::RateStanding, http::RateReset, http::RateError, http::BucketList<'_>, http::Hello,
         http::ClusterAnswer, http::DecommissionAnswer, http::BootstrapAnswer, http::TransferAnswer, http::RaftStats,
         http::BackupHeader, http::RestoreAnswer, http::HealthAnswer, http::ReadinessAnswer,
         http::PolicyList, http::Written, bindings::BindingList, overrides::OverrideList, overrides::OverrideDigests,
         accounts::PeriodList, accounts::AdjustAnswer, accounts::DeletedAnswer, accounts::EventList,
-        accounts::MissedEvents,
+        accounts::MissedEvents, accounts::AdjustmentList,
         locks::AcquiredAnswer, locks::HeldAnswer, locks::RenewedAnswer, locks::LocksAnswer, locks::ReleasedAnswer,
         locks::OwnerAnswer, locks::RenewedOwnerAnswer, locks::ReleasedOwnerAnswer,
         usage::DeniedAnswer, usage::ExplainAnswer, usage::HoldList, usage::UsageAnswer,
@@ -47,10 +47,10 @@ const NAMED_FIELDS: [(&str, &[&str]); 10] = [
     ("OverrideOwner", &["OverrideView.owner"]),
     ("Owner", &["PolicyView.owner", "BindingView.owner"]),
     ("ResetAt", &["LimitState.resetAt", "ExplainedLimit.resetAt"]),
-    ("Revision", &["Written.revision", "CheckAnswer.revision", "Cluster.revision"]),
+    ("Revision", &["Written.revision", "CheckAnswer.revision", "ReportAnswer.revision", "Cluster.revision"]),
     ("StartsOn", &["LimitSpec.startsOn"]),
     ("TimeZone", &["LimitSpec.timeZone"]),
-    ("UnusedCosts", &["CheckAnswer.unusedCosts", "Settled.unusedCosts"]),
+    ("UnusedCosts", &["CheckAnswer.unusedCosts", "ReportAnswer.unusedCosts", "Settled.unusedCosts"]),
     ("Warnings", &["Written.warnings"]),
 ];
 

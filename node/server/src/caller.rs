@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quorate_api::http::policy_ref;
+use quorate_api::http::{UnrecordedReason, policy_ref};
 use quorate_limits::binding::{BindingLookup, BindingRef};
-use quorate_limits::{Level, Request};
+use quorate_limits::{Algorithm, AppliedOverride, Level, Limit, Request};
 use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::admission::{Unavailable, Verdict};
 use quorate_node_replica::node::Node;
@@ -20,6 +20,7 @@ pub(super) struct Caller {
     metrics: DoorMetrics,
     pub list_warning: ListWarning,
     unused_costs_logged: Mutex<Option<quorate_node_platform::Instant<Tokio>>>,
+    unrecorded_logged: Mutex<Option<quorate_node_platform::Instant<Tokio>>>,
 }
 
 impl Caller {
@@ -30,6 +31,7 @@ impl Caller {
             metrics: metrics.door(api),
             list_warning: ListWarning::default(),
             unused_costs_logged: Mutex::default(),
+            unrecorded_logged: Mutex::default(),
         }
     }
 
@@ -69,11 +71,29 @@ impl Caller {
         let limiter = self.node.limiter();
         let decision =
             in_span(Span::step("admission"), limiter.decide(request, deadline.saturating_sub(since.elapsed()))).await;
-        self.count(since, &decision);
-        if let Ok(verdict) = &decision {
+        self.note(since, request, &decision);
+        decision
+    }
+
+    /// The same for a gateway. If it gets a denial for lack of a decision, accounts are refunded.
+    pub async fn decide_for_gateway(
+        &self,
+        since: Instant,
+        request: &Request,
+        deadline: Duration,
+    ) -> Result<Verdict, Unavailable> {
+        let (limiter, left) = (self.node.limiter(), deadline.saturating_sub(since.elapsed()));
+        let decision = in_span(Span::step("admission"), limiter.decide_for_gateway(request, left)).await;
+        self.note(since, request, &decision);
+        decision
+    }
+
+    #[inline]
+    fn note(&self, since: Instant, request: &Request, decision: &Result<Verdict, Unavailable>) {
+        self.count(since, decision);
+        if let Ok(verdict) = decision {
             self.check_request(request, verdict);
         }
-        decision
     }
 
     /// Decides requests in order. Calls `done` once for each, with its position, but not always in order.
@@ -125,6 +145,48 @@ impl Caller {
             self.list_warning.log(&request.domain, key);
         }
     }
+
+    /// Counts a report that no limit has taken, and returns why. The log names its domain, because a gateway shows no answer.
+    pub fn check_report(&self, request: &Request, verdict: &Verdict) -> Option<UnrecordedReason> {
+        let reason = unrecorded(request, verdict)?;
+        self.metrics.count_unrecorded(reason);
+        if reason != UnrecordedReason::Exempt && Tokio::is_due(&mut self.unrecorded_logged.lock(), LOG_INTERVAL) {
+            tracing::warn!(
+                domain = ?request.domain,
+                "a report was not recorded, because no matching limit takes it; check its domain, keys and units"
+            );
+        }
+        Some(reason)
+    }
+}
+
+/// Why no limit has taken a report. `None` also for one that a policy matches, but that has nothing to take.
+fn unrecorded(request: &Request, verdict: &Verdict) -> Option<UnrecordedReason> {
+    let (mut is_matched, mut is_excused) = (false, false);
+    for (policy, descriptor, overridden) in verdict.policies() {
+        is_matched = true;
+        let descriptor = request.descriptors.get(descriptor)?;
+        let takes = |limit: &Limit| match &limit.unit {
+            Some(unit) => descriptor.costs.get(unit).is_some_and(|cost| cost > 0),
+            None => descriptor.hits.unwrap_or(request.hits) > 0 && limit.algorithm != Algorithm::Concurrency,
+        };
+        if policy.limits.iter().any(takes) {
+            if !overridden.as_ref().is_some_and(AppliedOverride::is_exempt) {
+                return None;
+            }
+            is_excused = true;
+        }
+    }
+    if !is_matched {
+        return Some(UnrecordedReason::NoPolicy);
+    }
+    if is_excused || verdict.limit_count() == 0 {
+        return Some(UnrecordedReason::Exempt);
+    }
+    let mut descriptors = request.descriptors.iter();
+    let has_spent =
+        descriptors.any(|it| it.hits.unwrap_or(request.hits) > 0 || it.costs.iter().any(|(_, cost)| cost > 0));
+    has_spent.then_some(UnrecordedReason::NoLimit)
 }
 
 pub(super) fn unknown_binding(wanted: &BindingRef) -> String {

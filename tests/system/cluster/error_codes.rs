@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use bytes::Bytes;
+use quorate_harness::accounts::{ADJUST, account_policy, credit, grant, until_answered};
 use quorate_harness::client::{Client, HttpResponse, check_body, limit, policy};
 use quorate_harness::cluster::{ClusterBuilder, TIMEOUT, binary, eventually};
 use serde_json::{Value, json};
@@ -92,6 +93,27 @@ async fn refusals_of_the_admin_port_have_the_code_of_their_cause() {
         ("POST /v1/cluster/transfer-leader", empty(), "409 transfer_failed"),
         ("POST /v1/cluster/bootstrap", json!({"members": [{"id": id, "name": "other"}]}), "409 already_in_cluster"),
         ("POST /v1/restore?members=1&offset=5", empty(), "409 incomplete"),
+    ];
+    assert_errors(admin, &cases).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refusals_about_accounts_have_the_code_of_their_cause() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    let (mut admin, most) = (cluster.node(0).admin_client(), 1_000_000_000_000_000);
+    send(&mut admin, "PUT /v1/policies/default/p", &account_policy(&json!([credit(0)]), &[100]))
+        .await
+        .expect_status(200);
+    for id in 0..9 {
+        until_answered(&mut admin, ADJUST, &grant(&id.to_string(), "a", most)).await.0.expect_status(200);
+    }
+    let adjust = format!("POST {ADJUST}");
+    let cases = [
+        (adjust.as_str(), grant("9", "a", most), "409 out_of_bounds"),
+        (&adjust, grant("0", "a", 1), "409 id_reused"),
+        (&adjust, grant("9", "a\r", 1), "400 invalid"),
+        ("GET /v1/accounts/default/p?endedBy=2999-01-01T00:00:00Z&complete=true", Value::Null, "409 pending"),
+        ("GET /v1/accounts/default/none/adjustments", Value::Null, "404 no_accounts"),
     ];
     assert_errors(admin, &cases).await;
 }

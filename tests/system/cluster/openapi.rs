@@ -95,11 +95,13 @@ async fn use_a_lock(data: &mut Client) {
 }
 
 async fn read_and_delete(admin: &mut Client) {
-    let grant = json!({"id": "1", "client": {"client_id": "a"}, "name": "month", "grant": 1});
+    let grant = json!({"id": "1", "client": {"client_id": "a"}, "name": "month", "grant": 1, "note": "goodwill"});
     send(admin, "POST /v1/accounts/default/p:adjust", &grant).await;
     send(admin, "PUT /v1/settings", &json!({"countersMax": 1000})).await;
     let requests = [
         "GET /v1/accounts/default/p?key.client_id=a",
+        "GET /v1/accounts/default/p?endedBy=2999-01-01T00:00:00Z",
+        "GET /v1/accounts/default/p/adjustments",
         "GET /v1/events/default",
         "GET /v1/policies",
         "GET /v1/policies/default/p",
@@ -136,7 +138,7 @@ async fn successful_response_of_every_operation_is_as_described() {
     cluster.wait_until_ready().await;
     eventually(TIMEOUT, "the cluster has its feature level", async || {
         let status: Value = node.client().get("/v1/cluster").await.unwrap().json();
-        let is_raised = status["featureLevel"].as_u64().is_some_and(|level| level >= 4);
+        let is_raised = status["featureLevel"].as_u64().is_some_and(|level| level >= 5);
         is_raised.then_some(()).ok_or_else(|| status.to_string())
     })
     .await;

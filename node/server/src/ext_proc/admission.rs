@@ -15,7 +15,7 @@ use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::head::{self, RawHead};
-use super::reserved::{Reserved, TTL_MAX, reserving};
+use super::reserved::{Reserved, TTL_MAX, reservation};
 use super::streams::StreamPlace;
 use super::{Call, ExternalProcessor};
 use crate::access::Denied;
@@ -101,7 +101,7 @@ impl ExternalProcessor {
                 Err(_) => {}
             }
         }
-        self.conclude(&self.callers.decide_since(since, &request, binding.timeout).await, None)
+        self.conclude(&self.callers.decide_for_gateway(since, &request, binding.timeout).await, None)
     }
 
     fn request(&self, binding: &Binding, head: RawHead) -> Result<Request, String> {
@@ -129,8 +129,9 @@ impl ExternalProcessor {
             code: ErrorCode::Forbidden,
             why: forbidden(&denied),
         })?;
-        let options = reserving(slots.map_or(TTL_MAX, |slots| slots.timeout.min(TTL_MAX)));
-        let attempt = self.node.limiter().attempt(request, options, binding.timeout.saturating_sub(since.elapsed()));
+        let wanted = reservation(slots.map_or(TTL_MAX, |slots| slots.timeout.min(TTL_MAX)));
+        let left = binding.timeout.saturating_sub(since.elapsed());
+        let attempt = self.node.limiter().reserve_for_gateway(request, wanted, left);
         let (decision, reserved) = match in_span(Span::step("admission"), attempt).await {
             Ok(Ok(AttemptVerdict { verdict, reservation, .. })) => {
                 self.callers.check_request(request, &verdict);

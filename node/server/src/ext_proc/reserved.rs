@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_limits::binding::Binding;
-use quorate_limits::{Costs, Request, ReservationCommand, ReservationId, ReservationOutcome};
+use quorate_limits::{Costs, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome};
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{AttemptOptions, Reservation, Unavailable};
 use quorate_node_replica::node::Node;
@@ -33,10 +33,9 @@ pub(super) struct Reserved {
     pub request: Request,
 }
 
-/// The options that reserve a request's costs, and one slot of each concurrency limit.
-pub(super) fn reserving(ttl: Duration) -> AttemptOptions {
-    let reservation = Reservation { ttl, slots: 1, wait: Duration::ZERO, owner: None };
-    AttemptOptions { reservation: Some(reservation), ..AttemptOptions::default() }
+/// Reserves a request's costs, and one slot of each concurrency limit.
+pub(super) fn reservation(ttl: Duration) -> Reservation {
+    Reservation { ttl, slots: 1, wait: Duration::ZERO, owner: None }
 }
 
 impl Reserved {
@@ -86,7 +85,8 @@ impl Reserved {
     async fn replace(&self, node: &Node<Tokio>, expired: ReservationId) -> Result<Option<ReservationId>, String> {
         settle(node, expired, self.binding.costs.iter().map(|cost| (cost.unit.as_str(), 0)).collect()).await?;
         let request = Request { hits: 0, ..self.request.clone() };
-        let options = self.once(node, ("reserve", expired), reserving(self.ttl));
+        let key = Some(self.key(node, "reserve", expired));
+        let options = AttemptOptions { key, reservation: Some(reservation(self.ttl)), is_partial: false };
         let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
         Ok(attempted.ok().and_then(|attempted| Some(attempted.reservation?.0)))
     }
@@ -100,22 +100,16 @@ impl Reserved {
         for descriptor in &mut request.descriptors {
             (descriptor.costs, descriptor.is_report) = (costs.clone(), true);
         }
-        let options = self.once(node, ("report", expired), AttemptOptions::default());
-        let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
-        attempted.map(drop).map_err(|_| "reservations have used up their memory in this cluster".to_owned())
+        let key = Some(self.key(node, "report", expired));
+        let reported = until_answered(|| node.limiter().report(&request, key, DECISION_DEADLINE)).await?;
+        reported.map(drop).map_err(|_| "reservations have used up their memory in this cluster".to_owned())
     }
 
-    /// Adds an idempotency key, so that a step after this reservation counts once however often it is sent.
-    fn once(
-        &self,
-        node: &Node<Tokio>,
-        (step, after): (&str, ReservationId),
-        options: AttemptOptions,
-    ) -> AttemptOptions {
+    /// An idempotency key, so that a step after this reservation counts once however often it is sent.
+    fn key(&self, node: &Node<Tokio>, step: &str, after: ReservationId) -> RequestKey {
         // No token has this name.
         let sender = format!("\0ext_proc {step}");
-        let key = node.rules().request_key(&sender, &self.request.domain, &after.0.to_string(), &[]);
-        AttemptOptions { key: Some(key), ..options }
+        node.rules().request_key(&sender, &self.request.domain, &after.0.to_string(), &[])
     }
 }
 

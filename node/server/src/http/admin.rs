@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, StatusCode};
+use quorate_api::account_warnings::write_edit_warnings;
 use quorate_api::http::{
     BootstrapAnswer, BootstrapBody, DecommissionAnswer, DecommissionState, ErrorCode, HexId, TransferAnswer,
     TransferBody, Warning, Written, parse_body, policy_ref,
@@ -14,6 +15,7 @@ use quorate_limits::binding::BindingChange;
 use quorate_limits::{
     DecommissionOutcome, OverrideChange, Owner, Policy, PolicyChange, PolicyConflict, PolicyName, PolicyOutcome,
 };
+use quorate_node_platform::long_work;
 use quorate_node_replica::admission::{SetRefusal, UnavailableReason};
 use quorate_node_replica::membership::bootstrap::NODES_MAX;
 
@@ -37,6 +39,7 @@ pub(super) async fn put_policy(
     check_same_name(&policy.name, &PolicyName { namespace, name })?;
     let policies = vec![policy];
     let mut warnings = warnings(&doors, Owner::Api, (&policies, &[]), |_| false);
+    warnings.extend(edit_warnings(&doors, Owner::Api, &policies, |_| false));
     warnings.extend(bindings::warnings(&doors, Owner::Api, (&policies, &[]), |_| false, false));
     Ok(change(&doors, PolicyChange::Put(Owner::Api, policies), warnings).await)
 }
@@ -47,7 +50,8 @@ pub(super) async fn delete_policy(
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
     let name = PolicyName { namespace, name };
-    let warnings = bindings::warnings(&doors, Owner::Api, (&[], &[]), |other| *other == name, false);
+    let mut warnings = edit_warnings(&doors, Owner::Api, &[], |other| *other == name);
+    warnings.extend(bindings::warnings(&doors, Owner::Api, (&[], &[]), |other| *other == name, false));
     change(&doors, PolicyChange::Delete(Owner::Api, vec![name]), warnings).await
 }
 
@@ -76,6 +80,7 @@ pub(super) async fn apply_policies(
         return Ok(conflict);
     }
     let mut warnings = warnings(&doors, owner, (&policies, overrides.as_deref().unwrap_or_default()), |_| prune);
+    warnings.extend(edit_warnings(&doors, owner, &policies, |_| prune && !has_only_overrides));
     let written = (&policies[..], bindings.as_deref().unwrap_or_default());
     warnings.extend(bindings::warnings(
         &doors,
@@ -177,6 +182,20 @@ pub(super) async fn bootstrap(
         Ok(()) => answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id: doors.cluster_id() }),
         Err(reason) => answer::error(StatusCode::CONFLICT, ErrorCode::BootstrapFailed, reason.to_string()),
     })
+}
+
+/// What a write does to existing accounts. It also deletes those policies of its owner for which `deletes` holds. The operator
+/// reports its own edits in conditions and Events.
+fn edit_warnings(
+    doors: &Doors,
+    owner: Owner,
+    written: &[Policy],
+    deletes: impl Fn(&PolicyName) -> bool,
+) -> Vec<Warning> {
+    if owner == Owner::Operator {
+        return Vec::new();
+    }
+    long_work(|| write_edit_warnings(written, |of, name| of == owner && deletes(name), &doors.node.rules()))
 }
 
 async fn change(doors: &Doors, change: PolicyChange, warnings: Vec<Warning>) -> Response<Body> {

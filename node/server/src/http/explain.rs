@@ -5,7 +5,7 @@ mod binding;
 mod conditions;
 mod hints;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use axum::extract::State;
@@ -16,7 +16,7 @@ use quorate_api::unreachable_limits;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit, OTHER_POLICIES_MAX, OtherPolicy};
 use quorate_limits::Consistency::Leased;
 use quorate_limits::leases::{counted, lease_ns};
-use quorate_limits::{AppliedOverride, Descriptor, Level, Limit, Miss, Policy, Request, Rules};
+use quorate_limits::{AppliedOverride, Descriptor, Enforcement, Level, Limit, Miss, Policy, Request, Rules};
 use quorate_node_replica::admission::{Consistency, LimitReport, Verdict};
 use quorate_node_replica::built_in_policies::shown_value;
 
@@ -159,6 +159,7 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
 fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> {
     let mut limits = verdict.limits();
     let mut warnings = warnings(verdict).into_iter();
+    let mut charged_accounts = BTreeSet::new();
     let policies = verdict.policies().map(|(policy, descriptor, overridden)| {
         let exempt = overridden.as_ref().is_some_and(AppliedOverride::is_exempt);
         let own_limits = limits.by_ref().take(if exempt { 0 } else { policy.limits.len() });
@@ -172,9 +173,16 @@ fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> 
         if limits.iter().any(|limit| limit.exceeded) {
             warnings.extend(hints::about_missing_keys(&override_keys, &request.descriptors[descriptor]));
         }
+        if policy.enforcement == Enforcement::Enforce {
+            warnings.extend(hints::about_missing_cost(&limits, &request.descriptors[descriptor]));
+        }
+        let client = client(policy, &request.descriptors[descriptor], verdict.rules().level());
+        if !exempt && policy.options.accounts.is_some() && !charged_accounts.insert((&policy.name, client.clone())) {
+            warnings.extend(hints::about_repeated_hits(policy, request.hits));
+        }
         AppliedPolicy {
             policy: policy_ref(&policy.name),
-            client: client(policy, &request.descriptors[descriptor], verdict.rules().level()),
+            client,
             enforcement: policy.enforcement,
             overridden_for: overridden.as_ref().map(|it| conditions::describe(&request.domain, it.matches())),
             quota_override: match &overridden {

@@ -301,8 +301,11 @@ pub(super) fn respond(outcome: &ReservationOutcome) -> Response<Body> {
             let text = "not all members support reservations and ids yet; upgrade all of them";
             answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::OlderMembers, text)
         }
-        // Only `attempt` gets it.
-        ReservationOutcome::Attempted(_) | ReservationOutcome::Repeated(_) | ReservationOutcome::Leased(_) => {
+        // The limiter turns these into verdicts and leases.
+        ReservationOutcome::Attempted(_)
+        | ReservationOutcome::Repeated(_)
+        | ReservationOutcome::AlreadyReported(_)
+        | ReservationOutcome::Leased(_) => {
             answer::error(StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::Internal, "unexpected outcome")
         }
     }

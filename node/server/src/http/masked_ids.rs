@@ -1,8 +1,9 @@
 //! Whoever knows the id of a bucket can use its quota, so readers see only its start. They can name a client by that.
 
 use std::cell::LazyCell;
+use std::sync::Arc;
 
-use quorate_limits::AccountPeriod;
+use quorate_limits::{AccountKeys, AccountPeriod, Adjustment};
 use quorate_node_replica::built_in_policies::{BUCKET_DOMAIN, masked_ids, shown_value};
 
 use super::Doors;
@@ -10,10 +11,27 @@ use super::Doors;
 /// A period of a policy in this domain, as readers may see it.
 pub(super) fn mask(domain: &str, mut period: AccountPeriod) -> AccountPeriod {
     if domain == BUCKET_DOMAIN {
-        period.client =
-            period.client.iter().map(|(key, value)| (key.clone(), shown_value(domain, key, value))).collect();
+        period.client = masked_client(domain, &period.client);
+        if let Some(terms) = &mut period.terms {
+            terms.keys = terms.keys.as_ref().and_then(|keys| {
+                let shown: Vec<_> = keys.iter().map(|(key, value)| (key, shown_value(domain, key, value))).collect();
+                AccountKeys::of(shown.iter().map(|(key, value)| (*key, value.as_str())))
+            });
+        }
     }
     period
+}
+
+/// The same for an adjustment.
+pub(super) fn mask_adjustment(domain: &str, mut adjustment: Adjustment) -> Adjustment {
+    if domain == BUCKET_DOMAIN {
+        adjustment.client = adjustment.client.map(|client| masked_client(domain, &client));
+    }
+    adjustment
+}
+
+fn masked_client(domain: &str, client: &[(String, String)]) -> Arc<[(String, String)]> {
+    client.iter().map(|(key, value)| (key.clone(), shown_value(domain, key, value))).collect()
 }
 
 /// Replaces masked ids by the real ones.

@@ -5,16 +5,19 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::{CheckBody, ReportBody, parse_body};
-use quorate_node_replica::admission::AttemptOptions;
+use quorate_api::http::{CheckBody, ReportBody, UnrecordedReason, parse_body};
+use quorate_limits::Request;
+use quorate_node_replica::admission::ReportVerdict;
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
-use super::check_json::{Granted, bounded, respond};
+use super::check_json::{ANSWER_BYTES_USUAL, Granted, bounded, write_answer};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
+use super::json_writer::JsonWriter;
 use super::locks::{ID_BYTES_MAX, text};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, holds};
 use crate::access::Sender;
+use crate::headers;
 
 pub(super) async fn report(
     State(doors): SharedDoors,
@@ -42,22 +45,43 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
     });
     let mut request = bounded(check).map_err(bad_request)?;
     request.descriptors.iter_mut().for_each(|descriptor| descriptor.is_report = true);
-    let limiter = doors.node.limiter();
-    let decision = if key.is_none() {
-        limiter.decide(&request, DECISION_DEADLINE).await
-    } else {
-        match limiter.attempt(&request, AttemptOptions { key, ..AttemptOptions::default() }, DECISION_DEADLINE).await {
-            Ok(Ok(attempt)) => Ok(attempt.verdict),
-            Ok(Err(outcome)) => return Ok(holds::respond(&outcome)),
-            Err(unavailable) => Err(unavailable),
+    Ok(match doors.node.limiter().report(&request, key, DECISION_DEADLINE).await {
+        Ok(Ok(report)) => {
+            doors.callers.check_request(&request, &report.verdict);
+            let reason = if report.is_repeated {
+                doors.metrics.repeated_reports.inc();
+                None
+            } else {
+                doors.callers.check_report(&request, &report.verdict)
+            };
+            let response = respond(&request, &report, reason);
+            doors.callers.count(since, &Ok(report.verdict));
+            response
         }
-    };
-    doors.callers.count(since, &decision);
-    Ok(match &decision {
-        Ok(verdict) => {
-            doors.callers.check_request(&request, verdict);
-            respond(StatusCode::OK, &request, verdict, &Granted::default())
+        Ok(Err(outcome)) => holds::respond(&outcome),
+        Err(unavailable) => {
+            let response = answer::unavailable(unavailable.reason);
+            doors.callers.count(since, &Err(unavailable));
+            response
         }
-        Err(unavailable) => answer::unavailable(unavailable.reason),
+    })
+}
+
+/// Writes a [`ReportAnswer`](quorate_api::http::ReportAnswer).
+fn respond(request: &Request, report: &ReportVerdict, reason: Option<UnrecordedReason>) -> Response<Body> {
+    let ReportVerdict { verdict, is_repeated } = report;
+    verdict.visit_limits(|| {
+        let mut body = Vec::with_capacity(ANSWER_BYTES_USUAL * (verdict.limit_count() + 1));
+        write_answer(&mut body, request, verdict, &Granted::default());
+        // Reopens the object.
+        body.pop();
+        let mut json = JsonWriter(&mut body);
+        json.value(r#","recorded":"#, &reason.is_none());
+        json.value(r#","repeated":"#, is_repeated);
+        json.optional(r#","reason":"#, reason.as_ref());
+        json.raw("}");
+        let mut response = answer::raw(StatusCode::OK, body);
+        headers::add_verdict(response.headers_mut(), verdict);
+        response
     })
 }

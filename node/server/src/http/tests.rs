@@ -404,6 +404,7 @@ const ROUTES: &[(&str, &str, &[&str])] = &[
     ("GET", "/v1/usage", &[DATA, ADMIN]),
     ("GET", "/v1/usage/{namespace}/{name}", &[DATA, ADMIN]),
     ("GET", "/v1/accounts/{namespace}/{policy}", &[DATA, ADMIN]),
+    ("GET", "/v1/accounts/{namespace}/{policy}/adjustments", &[DATA, ADMIN]),
     ("POST", "/v1/accounts/{namespace}/{policy}:adjust", &[ADMIN]),
     ("DELETE", "/v1/accounts/{namespace}/{policy}", &[ADMIN]),
     ("GET", "/v1/events/{namespace}", &[DATA, ADMIN]),

@@ -1,4 +1,4 @@
-//! The memory of accounts and events. These metrics exist only for one scrape.
+//! The memory of accounts, events and the ids of reports. These metrics exist only for one scrape.
 
 use prometheus::core::Collector as _;
 use prometheus::proto::MetricFamily;
@@ -28,7 +28,14 @@ pub(super) fn of(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     }
     let events = IntGauge::with_opts(described::EVENTS_BYTES.opts())?;
     events.set(number(figures.events_bytes));
+    let (ids, horizon) = (described::REPORT_IDS.gauges()?, described::REPORT_IDS_HORIZON_SECONDS.gauges()?);
+    let mut shortest: Vec<_> = figures.report_ids.iter().collect();
+    shortest.sort_by_key(|memory| memory.horizon_seconds);
+    for memory in shortest.into_iter().take(LABELLED_LIMITS_MAX) {
+        ids.with_label_values(&[&memory.domain]).set(number(memory.ids));
+        horizon.with_label_values(&[&memory.domain]).set(number(memory.horizon_seconds));
+    }
     // The text format has no place for a metric without values.
-    let families = [bytes.collect(), share.collect(), events.collect()].concat();
+    let families = [bytes.collect(), share.collect(), events.collect(), ids.collect(), horizon.collect()].concat();
     Ok(families.into_iter().filter(|family| !family.get_metric().is_empty()).collect())
 }

@@ -158,6 +158,21 @@ describe! { ACCOUNTS:
     /// The memory of the threshold events of all namespaces. The maximum is 16 MiB for one namespace and 32 MiB in
     /// total; beyond that, the oldest events are dropped.
     EVENTS_BYTES = GAUGE "quorate_events_bytes" [];
+    /// Reports that no limit took, so that they are not billed. `reason` is `no_policy` (none matches), `exempt` (an
+    /// override exempts the client) or `no_limit` (no matching limit takes its hits or any of its costs). See
+    /// docs/guides/runbook.md#reports-are-not-recorded.
+    UNRECORDED_REPORTS_TOTAL = COUNTER "quorate_unrecorded_reports_total" ["door", "reason"];
+    /// Reports that charged nothing, because their `id` had already counted.
+    REPEATED_REPORTS_TOTAL = COUNTER "quorate_repeated_reports_total" [];
+    /// Requests of gateways that were denied for lack of a decision, were charged nevertheless, and whose accounts
+    /// this node then refunded.
+    REFUNDED_DENIALS_TOTAL = COUNTER "quorate_refunded_denials_total" [];
+    /// The ids of reports that a domain remembers. Every node reports the cluster-wide value, so aggregate with `max`,
+    /// not `sum`.
+    REPORT_IDS = GAUGE "quorate_report_ids" ["domain"];
+    /// How long a domain remembers the id of a report. It is 86400, unless ids were dropped early for lack of free
+    /// counters. A later retry is billed again. See docs/guides/runbook.md#report-ids-are-forgotten-early.
+    REPORT_IDS_HORIZON_SECONDS = GAUGE "quorate_report_ids_horizon_seconds" ["domain"];
 }
 
 describe! { CLUSTER:

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus::{Histogram, IntCounter};
+use quorate_api::http::UnrecordedReason;
 use quorate_limits::{OnUnavailable, PolicyName, Rules};
 use quorate_node_replica::admission::{LimitReport, Unavailable, Verdict};
 
@@ -23,6 +24,8 @@ pub struct DoorMetrics {
     pub invalid_addresses: IntCounter,
     pub unused_costs: IntCounter,
     pub uncounted: UncountedRequests,
+    /// By [`UnrecordedReason`].
+    unrecorded_reports: [IntCounter; 3],
     by_policy: Arc<PolicyCounters>,
     door: &'static str,
 }
@@ -40,6 +43,8 @@ impl Metrics {
             invalid_addresses: self.invalid_addresses.with_label_values(&[door]),
             unused_costs: self.unused_costs.with_label_values(&[door]),
             uncounted: UncountedRequests::new(&self.uncounted, door),
+            unrecorded_reports: ["no_policy", "exempt", "no_limit"]
+                .map(|reason| self.unrecorded_reports.with_label_values(&[door, reason])),
             by_policy: Arc::clone(&self.by_policy),
             door,
         }
@@ -51,6 +56,15 @@ impl DoorMetrics {
     pub fn count(&self, decision: &Result<Verdict, Unavailable>, elapsed: Duration) {
         self.seconds.observe(elapsed.as_secs_f64());
         self.count_with(decision, |rules, policy, limit, counts| self.add(rules, policy, limit, counts));
+    }
+
+    pub fn count_unrecorded(&self, reason: UnrecordedReason) {
+        let [no_policy, exempt, no_limit] = &self.unrecorded_reports;
+        match reason {
+            UnrecordedReason::NoPolicy => no_policy.inc(),
+            UnrecordedReason::Exempt => exempt.inc(),
+            UnrecordedReason::NoLimit => no_limit.inc(),
+        }
     }
 
     /// Begins to count the decisions of a batch.

@@ -48,6 +48,8 @@ pub struct Metrics {
     invalid_addresses: IntCounterVec,
     unused_costs: IntCounterVec,
     uncounted: IntCounterVec,
+    unrecorded_reports: IntCounterVec,
+    pub repeated_reports: IntCounter,
     pub by_client: RequestsByClient,
     /// Clients of this node that were refused, by reason.
     pub refused_clients: IntCounterVec,
@@ -76,6 +78,8 @@ impl Metrics {
             invalid_addresses: add(&registry, described::INVALID_ADDRESSES_TOTAL.counters()?)?,
             unused_costs: add(&registry, described::UNUSED_COSTS_TOTAL.counters()?)?,
             uncounted: add(&registry, described::UNCOUNTED_REQUESTS_TOTAL.counters()?)?,
+            unrecorded_reports: add(&registry, described::UNRECORDED_REPORTS_TOTAL.counters()?)?,
+            repeated_reports: add(&registry, IntCounter::with_opts(described::REPEATED_REPORTS_TOTAL.opts())?)?,
             by_client: RequestsByClient::new(&registry)?,
             refused_clients: add(&registry, described::CLIENT_REFUSALS_TOTAL.counters()?)?,
             refused_peers: add(&registry, described::PEER_CONNECTIONS_REFUSED_TOTAL.counters()?)?,
@@ -241,6 +245,7 @@ fn totals(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     for (metric, total) in [
         (described::ADMISSION_ENTRIES_TOTAL, figures.entries_proposed),
         (described::LEASES_REQUESTS_TOTAL, figures.leased_requests),
+        (described::REFUNDED_DENIALS_TOTAL, figures.refunded_denials),
         (described::STORAGE_FLUSHES_TOTAL, figures.flushes),
         (described::RAFT_OLDER_DISK_FRAMES_TOTAL, figures.stale_disk_frames),
         (described::RAFT_EARLY_ELECTIONS_TOTAL, figures.early_elections),

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_limits::{Date, OnUnavailable};
+use quorate_limits::{Date, OnUnavailable, ReportIdMemory};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use quorate_node_replica::consensus::Role;
 use quorate_node_replica::node::{ClusterStatus, STEPS};
@@ -40,6 +40,8 @@ fn figures() -> Figures {
     Figures {
         accounts: Vec::new(),
         events_bytes: 0,
+        report_ids: vec![ReportIdMemory { domain: "llm".to_owned(), ids: 70, horizon_seconds: 900 }],
+        refunded_denials: 8,
         counters_max: 1000,
         fullest_share_ppm: 250_000,
         ready: true,
@@ -185,6 +187,9 @@ fn scrape_shows_the_current_state_of_the_node() {
         concat!(r#"quorate_build_info{version=""#, env!("CARGO_PKG_VERSION"), r#""} 1"#),
         "quorate_counters 12",
         "quorate_keys 5",
+        r#"quorate_report_ids{domain="llm"} 70"#,
+        r#"quorate_report_ids_horizon_seconds{domain="llm"} 900"#,
+        "quorate_refunded_denials_total 8",
         "quorate_ready 1",
         "quorate_policy_revision 4",
         "quorate_overrides 0",

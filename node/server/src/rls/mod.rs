@@ -110,18 +110,23 @@ impl RateLimitService for RateLimiter {
         let since = Instant::now();
         if let Some(reports) = request::split_off_reports(&mut request) {
             let recorded = Box::pin(self.callers.decide_since(since, &reports, deadline)).await;
-            recorded.map_err(|unavailable| Status::unavailable(unavailable.reason.to_string()))?;
+            let verdict = recorded.map_err(|unavailable| Status::unavailable(unavailable.reason.to_string()))?;
+            self.callers.check_report(&reports, &verdict);
         }
-        match self.callers.decide_since(since, &request, deadline).await {
-            Ok(verdict) => Ok(Response::new(response::decided(&verdict, descriptors))),
+        let is_report = request.descriptors.iter().all(|it| it.is_report) && request.spends();
+        match self.callers.decide_for_gateway(since, &request, deadline).await {
+            Ok(verdict) => {
+                if is_report {
+                    self.callers.check_report(&request, &verdict);
+                }
+                Ok(Response::new(response::decided(&verdict, descriptors)))
+            }
             Err(unavailable) => match unavailable.reason {
                 reason @ (UnavailableReason::NotJoined | UnavailableReason::OlderMembers) => {
                     Err(Status::unavailable(reason.to_string()))
                 }
                 // A report that was not recorded must not look like a decision.
-                reason if request.descriptors.iter().all(|it| it.is_report) && request.spends() => {
-                    Err(Status::unavailable(reason.to_string()))
-                }
+                reason if is_report => Err(Status::unavailable(reason.to_string())),
                 // Denied, like any request beyond the bounds, because it can never be counted.
                 UnavailableReason::TooLarge(_) => Ok(refused()),
                 _ => Ok(Response::new(response::undecided(&unavailable, descriptors))),

@@ -36,6 +36,7 @@ fn descriptor(asked: RateLimitDescriptor, hits: i64, level: Level) -> Descriptor
         hits: if asked.is_negative_hits { Some(-own.unwrap_or(hits)) } else { own },
         limit: asked.limit.and_then(given),
         costs: Costs::default(),
+        has_own_costs: false,
         is_report: false,
     };
     if descriptor.entries.iter().any(|(key, _)| key.starts_with("quorate.")) {
@@ -51,6 +52,7 @@ fn take_markers(descriptor: &mut Descriptor, hits_of_request: i64) {
     if let Some(unit) = descriptor.value(UNIT_KEY) {
         // Costs cannot be refunded, so negative hits stay, and get the request refused.
         descriptor.costs = [(unit, hits.max(0).unsigned_abs())].into_iter().collect();
+        descriptor.has_own_costs = true;
         descriptor.hits = Some(hits.min(0));
     }
     descriptor.entries.retain(|(key, _)| key != UNIT_KEY && key != REPORT_KEY);
@@ -164,7 +166,13 @@ mod tests {
             let costs = [("tokens", hits)].into_iter().collect();
             assert_eq!(
                 request.descriptors[..],
-                [Descriptor { hits: Some(0), costs, is_report, ..Descriptor::of([("team", "a")]) }]
+                [Descriptor {
+                    hits: Some(0),
+                    costs,
+                    has_own_costs: true,
+                    is_report,
+                    ..Descriptor::of([("team", "a")])
+                }]
             );
             assert!(!has_too_many_hits(&request));
         }

@@ -1,5 +1,6 @@
 //! `GET /v1/events/{namespace}`: the events behind a cursor. A request may wait for the first of them.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -11,7 +12,7 @@ use quorate_api::http::ErrorCode;
 use quorate_limits::{Event, EventCursor};
 
 use super::Refusal;
-use super::query::{count, distinct};
+use super::query::{count, distinct, entry};
 use crate::access::Sender;
 use crate::half_close::Connection;
 use crate::http::answer::{self, PathParts};
@@ -23,11 +24,15 @@ struct EventQuery {
     after: Option<EventCursor>,
     wait: Duration,
     limit: usize,
+    /// The name of the policy, without its namespace.
+    policy: Option<String>,
+    /// Keys that the client must have, with their values.
+    client: Vec<(String, String)>,
 }
 
 impl EventQuery {
     fn parse(query: Option<&str>) -> Result<Self, String> {
-        let mut parsed = Self { after: None, wait: Duration::ZERO, limit: PAGE_MAX };
+        let mut parsed = Self { after: None, wait: Duration::ZERO, limit: PAGE_MAX, policy: None, client: Vec::new() };
         for (key, value) in distinct(query)? {
             match key.as_str() {
                 // So that a script can begin with an empty variable.
@@ -41,10 +46,23 @@ impl EventQuery {
                     let wait = value.parse().map_err(|error| format!("wait: {error}"))?;
                     parsed.wait = span("wait", wait, (Duration::ZERO, WAIT_MAX))?;
                 }
-                _ => return Err(format!("there is no parameter {key:?}; use after, wait or limit")),
+                "policy" if value.is_empty() || value.contains('/') => {
+                    return Err(format!("policy: {value:?} is not a valid name; give it without the namespace"));
+                }
+                "policy" => parsed.policy = Some(value),
+                _ => parsed.client.push(entry(&key, value, "after, wait, limit, policy or key.KEY")?),
             }
         }
         Ok(parsed)
+    }
+
+    /// A wanted event, as readers may see it. They can name a client by its masked id too.
+    fn select(&self, event: Event) -> Option<Event> {
+        let client = Arc::clone(&event.period.client);
+        let event = Event { period: mask(&event.domain, event.period), ..event };
+        let is_wanted = self.policy.as_ref().is_none_or(|policy| *policy == event.policy)
+            && self.client.iter().all(|entry| client.contains(entry) || event.period.client.contains(entry));
+        is_wanted.then_some(event)
     }
 }
 
@@ -84,8 +102,8 @@ async fn first_events(
             if events.len() == query.limit {
                 break;
             }
-            let event = Event { period: mask(&event.domain, event.period), ..event };
-            events.extend(sender.check_domain(&event.domain).is_ok().then(|| EventAnswer::new(namespace, &event)));
+            let shown = query.select(event).filter(|event| sender.check_domain(&event.domain).is_ok());
+            events.extend(shown.map(|event| EventAnswer::new(namespace, &event)));
             next = behind;
         }
         if !events.is_empty() || (page.is_last && (Instant::now() >= until || !limiter.pause_for_events().await)) {

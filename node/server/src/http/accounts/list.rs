@@ -6,25 +6,21 @@ use std::ops::ControlFlow;
 
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::{Response, StatusCode};
-use axum::response::IntoResponse as _;
 use futures::stream;
-use quorate_api::accounts::{PAGE_MAX, PeriodList};
-use quorate_limits::{AccountPeriod, PolicyName};
-use quorate_node_replica::built_in_policies::BUCKET_DOMAIN;
+use quorate_api::accounts::{AdjustmentAnswer, PAGE_MAX, PeriodList};
+use quorate_limits::{AccountPage, AccountPeriod, Completeness, PolicyName};
 
-use super::csv::Table;
-use super::query::{ListQuery, cursor};
+use super::completeness::{lost_sentences, pending_sentences, with_headers};
+use super::csv::{self, Table};
+use super::query::{ListQuery, Listed};
 use super::scan::Scan;
-use super::{Refusal, check_keys, current};
+use super::{PAGE_TEXT_BYTES, Refusal, selected};
 use crate::access::Sender;
 use crate::http::SharedDoors;
 use crate::http::answer::{self, PathParts};
-use crate::http::masked_ids::unmask;
+use crate::http::masked_ids::mask_adjustment;
 
-/// A page ends early when the names of its clients have this size.
-const PAGE_NAMES_BYTES: usize = 512 << 10;
 /// About the size of each piece of a CSV file.
 const PIECE_BYTES: usize = 64 << 10;
 
@@ -34,47 +30,66 @@ pub(super) async fn list(
     PathParts((namespace, name)): PathParts<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, Refusal> {
-    let ListQuery { mut filter, top, after, limit, is_csv } = ListQuery::parse(query.as_deref())?;
-    let policy = PolicyName { namespace, name };
-    let mut page = current(&doors, &sender, &policy, &filter.client).await?;
-    if page.policy().domain == BUCKET_DOMAIN {
-        unmask(&doors, BUCKET_DOMAIN, &mut filter.client)?;
-        page = current(&doors, &sender, &policy, &filter.client).await?;
-    }
-    check_keys(&page, &filter.client)?;
-    let names = page.names();
-    if let Some(name) = filter.name.as_ref().filter(|name| !names.contains(name)) {
-        return Err(format!("name: no limit {name:?} has accounts; give {}", names.join(" or ")).into());
-    }
-    let table = Table::new(page.keys());
+    let ListQuery { mut filter, top, after, limit, csv, must_be_complete } =
+        ListQuery::parse(query.as_deref(), Listed::Periods)?;
+    let page = selected(&doors, &sender, &PolicyName { namespace, name }, &mut filter).await?;
+    let (names, table) = (page.names(), csv.map(|options| Table { keys: page.keys(), options }));
     let mut scan = Scan::new(doors, sender, page, filter, after.unwrap_or_default());
-    let mut periods = match top {
-        Some(count) => nearest(&mut scan, count).await?,
-        None if is_csv => return Ok(csv(Body::from_stream(pieces(scan, table)))),
-        None => next_page(&mut scan, limit.unwrap_or(PAGE_MAX)).await?,
-    };
-    if is_csv {
-        let mut text = table.head();
-        for period in &periods {
-            table.push(&mut text, period);
+    if must_be_complete {
+        check_not_pending(&scan)?;
+    }
+    let (mut periods, table) = match (top, table) {
+        (Some(count), table) => (nearest(&mut scan, count).await?, table),
+        (None, None) => (next_page(&mut scan, limit.unwrap_or(PAGE_MAX)).await?, None),
+        (None, Some(table)) => {
+            let verdict = scan.completeness.clone();
+            return Ok(with_headers(csv::respond(Body::from_stream(pieces(scan, table))), verdict.as_ref()));
         }
-        return Ok(csv(text.into()));
+    };
+    if must_be_complete {
+        check_not_pending(&scan)?;
+    }
+    let verdict = scan.completeness.as_ref();
+    if let Some(table) = table {
+        let mut text = table.head_of_periods();
+        for period in &periods {
+            table.push_period(&mut text, period);
+        }
+        return Ok(with_headers(csv::respond(text.into()), verdict));
     }
     if scan.of_client().is_some() && top.is_none() {
-        periods.sort_by_key(|period| (names.iter().position(|name| **name == *period.name), period.start));
+        // Of several periods with one name, libraries keep the last.
+        periods.sort_by_key(|period| {
+            (names.iter().position(|name| **name == *period.name), !period.is_retired, period.start)
+        });
     }
     let list = PeriodList {
         periods: periods.iter().map(Into::into).collect(),
-        next: scan.next.map(cursor),
-        adjustments: scan.of_client().map(|page| page.adjustments.iter().map(Into::into).collect()),
+        next: scan.next.map(|cursor| cursor.to_string()),
+        adjustments: scan.of_client().map(adjustments),
+        complete: verdict.map(Completeness::is_complete),
+        pending: verdict.map(pending_sentences).unwrap_or_default(),
+        lost: verdict.map(lost_sentences).unwrap_or_default(),
     };
-    Ok(answer::json(StatusCode::OK, &list))
+    Ok(with_headers(answer::json(StatusCode::OK, &list), verdict))
+}
+
+fn check_not_pending(scan: &Scan) -> Result<(), Refusal> {
+    match &scan.completeness {
+        None => Err(Refusal::OlderMembers("complete=true")),
+        Some(verdict) if verdict.pending.is_empty() => Ok(()),
+        Some(verdict) => Err(Refusal::Pending(verdict.clone())),
+    }
+}
+
+fn adjustments(page: &AccountPage) -> Vec<AdjustmentAnswer> {
+    page.adjustments.iter().map(|it| (&mask_adjustment(&page.policy().domain, it.clone())).into()).collect()
 }
 
 async fn next_page(scan: &mut Scan, limit: usize) -> Result<Vec<AccountPeriod>, Refusal> {
     let (mut periods, mut bytes) = (Vec::new(), 0);
     scan.run(|period| {
-        if periods.len() == limit || bytes >= PAGE_NAMES_BYTES {
+        if periods.len() == limit || bytes >= PAGE_TEXT_BYTES {
             return ControlFlow::Break(());
         }
         bytes += period.client.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
@@ -99,31 +114,41 @@ async fn nearest(scan: &mut Scan, count: usize) -> Result<Vec<AccountPeriod>, Re
     Ok(nearest)
 }
 
-/// The nearer period is the lesser one. One that allows nothing is at its limit, and any use takes it beyond all others.
+/// The nearer period is the lesser one. Retired ones decide nothing, so they come last.
 fn by_nearness(one: &AccountPeriod, other: &AccountPeriod) -> Ordering {
-    let fraction = |period: &AccountPeriod| match (period.used + period.reserved, period.allowance().max(0)) {
-        (0, 0) => (1, 1),
-        (used, allowance) => (u128::from(used), u128::from(allowance.unsigned_abs())),
-    };
-    let ((used, allowance), (other_used, other_allowance)) = (fraction(one), fraction(other));
-    (other_used * allowance, other.used, &one.client).cmp(&(used * other_allowance, one.used, &other.client))
+    let ((used, allowance), (other_used, other_allowance)) = (used_fraction(one), used_fraction(other));
+    let own = (one.is_retired, other_used * allowance, other.used, &one.client);
+    own.cmp(&(other.is_retired, used * other_allowance, one.used, &other.client))
 }
 
-/// If the scan fails, the body breaks off without its last chunk, so that no client takes a part for the whole.
+/// As for events, a balance counts from its latest grant. A period that allows nothing is at its limit, and any use or debt
+/// takes it beyond all others.
+fn used_fraction(period: &AccountPeriod) -> (u128, u128) {
+    let (used, earlier) = (period.used + period.reserved, period.terms.as_ref().map_or(0, |terms| terms.used_at_grant));
+    match period.allowance().saturating_sub_unsigned(earlier) {
+        0 if used == 0 => (1, 1),
+        ..=0 => (1, 0),
+        allowance => (used.saturating_sub(earlier).into(), allowance.unsigned_abs().into()),
+    }
+}
+
+/// If the scan fails, or loses periods after the headers have said that it is complete, the body breaks off without its last
+/// chunk. So no client takes a part for the whole.
 fn pieces(scan: Scan, table: Table) -> impl futures::Stream<Item = io::Result<String>> {
-    stream::try_unfold((table.head(), scan, table), async |(mut text, mut scan, table)| {
+    stream::try_unfold((table.head_of_periods(), scan, table), async |(mut text, mut scan, table)| {
+        let is_complete = |scan: &Scan| scan.completeness.as_ref().is_some_and(Completeness::is_complete);
+        let was_complete = is_complete(&scan);
         let filled = scan.run(|period| {
             if text.len() >= PIECE_BYTES {
                 return ControlFlow::Break(());
             }
-            table.push(&mut text, &period);
+            table.push_period(&mut text, &period);
             ControlFlow::Continue(())
         });
         filled.await.map_err(|_| io::Error::other("the accounts can no longer be read"))?;
+        if was_complete && !is_complete(&scan) {
+            return Err(io::Error::other("periods were dropped or deleted during the export"));
+        }
         Ok((!text.is_empty()).then(|| (text, (String::new(), scan, table))))
     })
-}
-
-fn csv(body: Body) -> Response<Body> {
-    ([(CONTENT_TYPE, "text/csv; charset=utf-8"), (CACHE_CONTROL, "no-store")], body).into_response()
 }

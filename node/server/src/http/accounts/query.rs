@@ -1,10 +1,14 @@
 //! The parameters of requests about accounts. An unknown one is refused, because an invoice must not ignore a misspelt filter.
 
+use std::fmt;
+use std::str::FromStr;
+
 use quorate_api::accounts::PAGE_MAX;
 use quorate_api::http::ENTRIES_MAX;
 use quorate_limits::long_value::COUNTED_BYTES_MAX;
 use quorate_limits::{AccountPeriod, AccountPosition, Date, PeriodSpan};
 
+use super::csv::CsvOptions;
 use crate::http::masked_ids::mask;
 use crate::http::query::{BadEncoding, parameters};
 
@@ -21,14 +25,38 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// A wanted period of a policy in this domain, as readers may see it.
+    pub fn has_client(&self, client: &[(String, String)]) -> bool {
+        self.client.iter().all(|entry| client.contains(entry))
+    }
+
+    pub fn has_name(&self, name: &str) -> bool {
+        self.name.as_deref().is_none_or(|wanted| wanted == name)
+    }
+
+    /// A period of a wanted client of a policy in this domain, as readers may see it, if the rest is wanted too.
     pub fn select(&self, domain: &str, period: AccountPeriod) -> Option<AccountPeriod> {
-        let is_named = self.client.iter().all(|entry| period.client.contains(entry))
-            && self.name.as_deref().is_none_or(|name| name == &*period.name);
         // After the mask, or a search would reveal an id digit by digit.
-        let period = is_named.then(|| mask(domain, period))?;
+        let period = self.has_name(&period.name).then(|| mask(domain, period))?;
         let is_found = |text: &String| period.client.iter().any(|(_, value)| value.to_lowercase().contains(text));
         self.search.as_ref().is_none_or(is_found).then_some(period)
+    }
+}
+
+/// What a route lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Listed {
+    Periods,
+    Adjustments,
+}
+
+impl Listed {
+    fn parameters(self) -> &'static str {
+        match self {
+            Self::Periods => {
+                "endedAfter, endedBy, complete, key.KEY, name, search, top, after, limit, format, columns or bom"
+            }
+            Self::Adjustments => "endedAfter, endedBy, key.KEY, name, after, limit, format or bom",
+        }
     }
 }
 
@@ -36,35 +64,42 @@ impl Filter {
 pub(super) struct ListQuery {
     pub filter: Filter,
     pub top: Option<usize>,
-    pub after: Option<AccountPosition>,
+    pub after: Option<Cursor>,
     pub limit: Option<usize>,
-    pub is_csv: bool,
+    /// `None` for JSON.
+    pub csv: Option<CsvOptions>,
+    /// Whether the list is refused while waiting would change it.
+    pub must_be_complete: bool,
 }
 
 impl ListQuery {
-    pub fn parse(query: Option<&str>) -> Result<Self, String> {
+    pub fn parse(query: Option<&str>, listed: Listed) -> Result<Self, String> {
         let (mut client, mut name, mut search, mut ended_after, mut ended_by) = (Vec::new(), None, None, None, None);
-        let (mut top, mut after, mut limit, mut is_csv) = (None, None, None, false);
+        let (mut top, mut after, mut limit, mut complete) = (None, None, None, None);
+        let (mut is_csv, mut options, of_periods) = (false, CsvOptions::default(), listed == Listed::Periods);
         for (key, value) in distinct(query)? {
             match key.as_str() {
                 "endedAfter" => ended_after = Some(date(&key, &value)?),
                 "endedBy" => ended_by = Some(date(&key, &value)?),
+                "complete" if of_periods => complete = Some(flag(&key, &value)?),
                 "name" => name = Some(value),
-                "search" => search = Some(value.to_lowercase()),
-                "top" => top = Some(count(&key, &value)?),
+                "search" if of_periods => search = Some(value.to_lowercase()),
+                "top" if of_periods => top = Some(count(&key, &value)?),
                 "limit" => limit = Some(count(&key, &value)?),
-                "after" => after = Some(position(&value).ok_or("after: is no cursor; give `next` of the page before")?),
+                "after" => after = Some(value.parse()?),
                 "format" if value == "json" || value == "csv" => is_csv = value == "csv",
                 "format" => return Err("format: is neither json nor csv".to_owned()),
-                _ => client.push(entry(
-                    &key,
-                    value,
-                    "endedAfter, endedBy, key.KEY, name, search, top, after, limit or format",
-                )?),
+                "columns" if of_periods && value == "all" => options.has_all_columns = true,
+                "columns" if of_periods => return Err("columns: give all, or leave it out".to_owned()),
+                "bom" => options.has_bom = flag(&key, &value)?,
+                _ => client.push(entry(&key, value, listed.parameters())?),
             }
         }
         if (after.is_some() || limit.is_some()) && (top.is_some() || is_csv) {
             return Err("top and format=csv have no pages; leave out after and limit".to_owned());
+        }
+        if !is_csv && options != CsvOptions::default() {
+            return Err(format!("{}: needs format=csv", if options.has_bom { "bom" } else { "columns" }));
         }
         let span = match (ended_after.unwrap_or_default(), ended_by.unwrap_or(Date(u64::MAX))) {
             _ if ended_after.or(ended_by).is_none() => PeriodSpan::Open,
@@ -76,7 +111,11 @@ impl ListQuery {
                 );
             }
         };
-        Ok(Self { filter: Filter { span, client, name, search }, top, after, limit, is_csv })
+        if complete.is_some() && span == PeriodSpan::Open {
+            return Err("complete: open periods are never complete; add endedBy".to_owned());
+        }
+        let (csv, must_be_complete) = (is_csv.then_some(options), complete == Some(true));
+        Ok(Self { filter: Filter { span, client, name, search }, top, after, limit, csv, must_be_complete })
     }
 }
 
@@ -99,7 +138,7 @@ pub(super) fn distinct(query: Option<&str>) -> Result<Vec<(String, String)>, Str
     }
 }
 
-fn entry(parameter: &str, value: String, known: &str) -> Result<(String, String), String> {
+pub(super) fn entry(parameter: &str, value: String, known: &str) -> Result<(String, String), String> {
     let key =
         parameter.strip_prefix("key.").ok_or_else(|| format!("there is no parameter {parameter:?}; use {known}"))?;
     Ok((key.to_owned(), value))
@@ -111,18 +150,45 @@ fn date(parameter: &str, value: &str) -> Result<Date, String> {
     parsed.ok_or_else(|| format!("{parameter}: {value:?} is no time; give RFC 3339, as in 2027-04-01T00:00:00Z"))
 }
 
+fn flag(parameter: &str, value: &str) -> Result<bool, String> {
+    value.parse().map_err(|_| format!("{parameter}: give true or false"))
+}
+
 pub(super) fn count(parameter: &str, value: &str) -> Result<usize, String> {
     let count = value.parse().ok().filter(|count| (1..=PAGE_MAX).contains(count));
     count.ok_or_else(|| format!("{parameter}: {value:?} is out of bounds; give 1 to {PAGE_MAX}"))
 }
 
-/// The cursor of the page that begins at this position.
-pub(super) fn cursor(AccountPosition { account, period }: AccountPosition) -> String {
-    format!("{:032x}{period:08x}", u128::from_be_bytes(account))
+/// Where a page begins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Cursor {
+    pub at: AccountPosition,
+    /// Whether the list has passed the accounts of the client that it names, and continues with retired ones.
+    pub is_past_client: bool,
 }
 
-fn position(cursor: &str) -> Option<AccountPosition> {
-    let (account, period) = cursor.split_at_checked(32).filter(|(_, period)| period.len() == 8)?;
+const PAST_CLIENT: &str = "r";
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (AccountPosition { account, period }, suffix) =
+            (self.at, if self.is_past_client { PAST_CLIENT } else { "" });
+        write!(formatter, "{:032x}{period:08x}{suffix}", u128::from_be_bytes(account))
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let digits = text.strip_suffix(PAST_CLIENT);
+        let at = position(digits.unwrap_or(text)).ok_or("after: is no cursor; give `next` of the page before")?;
+        Ok(Self { at, is_past_client: digits.is_some() })
+    }
+}
+
+fn position(digits: &str) -> Option<AccountPosition> {
+    let (account, period) = digits.split_at_checked(32).filter(|(_, period)| period.len() == 8)?;
     let account = u128::from_str_radix(account, 16).ok()?.to_be_bytes();
     Some(AccountPosition { account, period: u32::from_str_radix(period, 16).ok()? })
 }
@@ -133,7 +199,7 @@ mod tests {
 
     #[test]
     fn either_end_of_a_span_may_be_left_out() {
-        let span = |query| ListQuery::parse(Some(query)).unwrap().filter.span;
+        let span = |query| ListQuery::parse(Some(query), Listed::Periods).unwrap().filter.span;
         let april = Date::parse("2027-04-01T00:00:00Z").unwrap();
         assert_eq!(span("key.team=a"), PeriodSpan::Open);
         assert_eq!(span("endedBy=2027-04-01T02:00:00+02:00"), PeriodSpan::Ended { after: Date(0), by: april });
@@ -142,8 +208,13 @@ mod tests {
 
     #[test]
     fn cursor_gives_its_position() {
-        let position = AccountPosition { account: *b"\0sixteen  bytes\xff", period: 7 };
-        assert_eq!(ListQuery::parse(Some(&format!("after={}", cursor(position)))).unwrap().after, Some(position));
+        let at = AccountPosition { account: *b"\0sixteen  bytes\xff", period: 7 };
+        for cursor in [false, true].map(|is_past_client| Cursor { at, is_past_client }) {
+            assert_eq!(
+                ListQuery::parse(Some(&format!("after={cursor}")), Listed::Periods).unwrap().after,
+                Some(cursor)
+            );
+        }
     }
 
     #[test]
@@ -159,9 +230,18 @@ mod tests {
             ("format=csv&limit=3", "no pages"),
             ("format=xml", "neither json nor csv"),
             ("after=%C3%A9", "is no cursor"),
+            ("complete=true", "add endedBy"),
+            ("endedBy=2027-04-01T00:00:00Z&complete=1", "complete: give true or false"),
+            ("bom=true", "bom: needs format=csv"),
+            ("columns=all", "columns: needs format=csv"),
+            ("format=csv&columns=keys", "columns: give all"),
         ] {
-            let error = ListQuery::parse(Some(query)).unwrap_err();
+            let error = ListQuery::parse(Some(query), Listed::Periods).unwrap_err();
             assert!(error.contains(expected), "{query}: {error}");
+        }
+        for query in ["top=1", "search=a", "complete=true", "columns=all"] {
+            let error = ListQuery::parse(Some(query), Listed::Adjustments).unwrap_err();
+            assert!(error.starts_with("there is no parameter"), "{query}: {error}");
         }
     }
 }

@@ -6,7 +6,7 @@
 //! failure of the limiter, and may let the request through.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::Body;
@@ -87,7 +87,7 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
 }
 
 async fn charge(doors: &Doors, request: &Request, deadline: Duration, deny_status: StatusCode) -> Response<Body> {
-    match doors.gateways.decide(request, deadline).await {
+    match doors.gateways.decide_for_gateway(Instant::now(), request, deadline).await {
         Ok(verdict) => decided(&verdict, deny_status),
         Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) => {
             refused(deny_status, reason.code(), reason.to_string())

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use quorate_api::http::policy_ref;
-use quorate_api::usage::OTHER_DOMAINS_MAX;
+use quorate_api::usage::{ExplainedLimit, OTHER_DOMAINS_MAX};
 use quorate_limits::{AppliedOverride, Descriptor, Policy, QuotaOverride, Request, Rules};
 use quorate_node_replica::admission::Verdict;
 use quorate_node_replica::built_in_policies::shown_value;
@@ -78,6 +78,26 @@ pub(super) fn about_missing_keys(override_keys: &[String], descriptor: &Descript
     (!missing.is_empty()).then(|| {
         format!("its overrides depend on {}, which this request lacks; add what the client sends", missing.join(", "))
     })
+}
+
+/// A limit with a unit denies every request once nothing is left, which surprises those who meant it for some.
+pub(super) fn about_missing_cost(limits: &[ExplainedLimit], descriptor: &Descriptor) -> Option<String> {
+    limits.iter().filter(|limit| limit.exceeded && !limit.soft).find_map(|ExplainedLimit { name, unit, .. }| {
+        let unit = unit.as_ref().filter(|unit| descriptor.costs.get(unit).unwrap_or(0) == 0)?;
+        Some(format!(
+            "the limit {name} has no {unit} left, so it also denies requests without a cost in {unit}; to limit only some \
+             requests, move it to a policy whose match selects them"
+        ))
+    })
+}
+
+/// For a descriptor that names the same client of a policy with accounts as an earlier one.
+pub(super) fn about_repeated_hits(policy: &Policy, hits: i64) -> Option<String> {
+    let name = &policy.limits.iter().find(|limit| hits > 0 && limit.has_periods() && limit.unit.is_none())?.name;
+    Some(format!(
+        "an earlier descriptor names the same account, so the limit {name} bills the hits twice; send the client in one \
+         descriptor, or give the limit a unit, because costs are billed once"
+    ))
 }
 
 /// Why the first few `QuotaOverride`s that match a request do not apply to it.

@@ -1,0 +1,337 @@
+//! The routes of accounts and reports, on a single node. What needs periods to end is tested in `tests/auditor`.
+
+use std::time::Duration;
+
+use axum::http::Method;
+use quorate_limits::feature_level::INVOICES;
+use serde_json::{Value, json};
+
+use crate::http::testing::{Answer, SingleNode, ask};
+
+const ACCOUNTS: &str = "/v1/accounts/default/p";
+
+struct Shop(SingleNode);
+
+impl Shop {
+    /// A node with the policy `default/p` of this spec.
+    async fn with(spec: Value) -> Self {
+        let shop = Self(SingleNode::ready().await);
+        let is_ready = || shop.0.node.feature_level().0 >= INVOICES && shop.0.node.status().date.is_some();
+        let ready = async {
+            while !is_ready() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), ready).await.expect("the node has its level and a date");
+        shop.put("p", spec).await;
+        shop
+    }
+
+    async fn put(&self, name: &str, mut spec: Value) -> Value {
+        spec["domain"] = "shop".into();
+        let metadata = json!({"name": name});
+        let policy =
+            json!({"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaPolicy", "metadata": metadata, "spec": spec});
+        ok(&ask(&self.0.admin, Method::PUT, &format!("/v1/policies/default/{name}"), policy.to_string()).await)
+    }
+
+    async fn get(&self, path: &str) -> Answer {
+        ask(&self.0.admin, Method::GET, path, "").await
+    }
+
+    async fn list(&self, query: &str) -> Value {
+        ok(&self.get(&format!("{ACCOUNTS}{query}")).await)
+    }
+
+    async fn lines(&self, query: &str) -> Vec<String> {
+        let answer = self.get(&format!("{ACCOUNTS}{query}")).await;
+        assert_eq!(answer.header("content-type"), "text/csv; charset=utf-8", "{answer:?}");
+        String::from_utf8(answer.body.to_vec()).unwrap().split_terminator("\r\n").map(str::to_owned).collect()
+    }
+
+    /// The items of all pages of one item each.
+    async fn paged(&self, query: &str, field: &str) -> Vec<Value> {
+        let (mut all, mut after) = (Vec::new(), String::new());
+        loop {
+            let page = self.list(&format!("{query}&limit=1{after}")).await;
+            all.extend(page[field].as_array().unwrap().iter().cloned());
+            let Some(next) = page["next"].as_str() else { return all };
+            assert!(all.len() < 100, "the pages repeat: {all:?}");
+            after = format!("&after={next}");
+        }
+    }
+
+    async fn adjust(&self, body: Value) -> Answer {
+        ask(&self.0.admin, Method::POST, &format!("{ACCOUNTS}:adjust"), body.to_string()).await
+    }
+
+    async fn delete(&self, query: &str) -> Answer {
+        ask(&self.0.admin, Method::DELETE, &format!("{ACCOUNTS}{query}"), "").await
+    }
+
+    /// Sends `body` with descriptors that are given as `org=a plan=pro,user=u`.
+    async fn post(&self, path: &str, entries: &str, mut body: Value) -> Answer {
+        (body["domain"], body["descriptors"]) = ("shop".into(), entries.split(',').map(descriptor).collect());
+        ask(&self.0.data, Method::POST, path, body.to_string()).await
+    }
+
+    async fn report(&self, entries: &str, hits: u64) -> Value {
+        ok(&self.post("/v1/report", entries, json!({"hits": hits})).await)
+    }
+
+    async fn assert_metric(&self, line: &str) {
+        let text = String::from_utf8(ask(&self.0.data, Method::GET, "/metrics", "").await.body.to_vec()).unwrap();
+        assert!(text.lines().any(|found| found == line), "{line} in {text}");
+    }
+}
+
+fn descriptor(entries: &str) -> Value {
+    let pairs = entries.split(' ').map(|entry| entry.split_once('=').unwrap());
+    pairs.map(|(key, value)| json!({"key": key, "value": value})).collect()
+}
+
+fn ok(answer: &Answer) -> Value {
+    assert_eq!(answer.status, 200, "{answer:?}");
+    answer.json()
+}
+
+/// One field of each item, as `/client/org`.
+fn each(items: &Value, pointer: &str) -> Value {
+    items.as_array().unwrap().iter().map(|item| item.pointer(pointer).cloned().unwrap_or_default()).collect()
+}
+
+/// 1,000 a year, and 100,000 for `plan=pro`.
+fn plans() -> Value {
+    json!({
+        "countBy": ["org"],
+        "limits": [{"name": "year", "algorithm": "CalendarWindow", "period": "Year", "limit": 1000}],
+        "overrides": [{"match": [{"key": "plan", "exact": "pro"}], "limits": [{"name": "year", "limit": 100_000}]}],
+        "accounts": {"thresholds": [100]},
+    })
+}
+
+fn credit(count_by: &[&str]) -> Value {
+    json!({"countBy": count_by, "limits": [{"name": "credit", "algorithm": "Balance", "limit": 100}], "accounts": {}})
+}
+
+fn grant(id: &str, org: &str, amount: i64) -> Value {
+    json!({"id": id, "client": {"org": org}, "name": "credit", "grant": amount})
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn row_shows_its_plan_and_csv_has_new_columns_only_on_request() {
+    let shop = Shop::with(plans()).await;
+    shop.report("org=a plan=pro", 5000).await;
+    let row = shop.list("").await["periods"][0].take();
+    let plan = json!([row["limit"], row["planLimit"], row["keys"], row["soft"], row["override"], row.get("retired")]);
+    assert_eq!(plan, json!([100_000, 100_000, {"plan": "pro"}, false, "overrides[0]", null]));
+
+    let head = "client.org,name,unit,start,end,limit,granted,used,reserved,overage,final";
+    let line = format!("a,year,,{},{},100000,0,5000,0,0,false", row["start"], row["end"]).replace('"', "");
+    assert_eq!(shop.lines("?format=csv").await, [head, &line]);
+    let all = [
+        format!("\u{feff}{head},planLimit,soft,retired,override,keys"),
+        format!(r#"{line},100000,false,false,"overrides[0]","{{""plan"":""pro""}}""#),
+    ];
+    assert_eq!(shop.lines("?format=csv&columns=all&bom=true").await, all);
+    assert_eq!(shop.lines("?format=csv&columns=all&bom=true&top=1").await, all);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_of_ended_periods_says_whether_it_is_complete() {
+    let shop = Shop::with(plans()).await;
+    let (past, future) = ("?endedBy=2020-01-01T00:00:00Z", "?endedBy=2200-01-01T00:00:00Z");
+    assert_eq!(shop.list("").await, json!({"periods": [], "next": null}));
+    assert_eq!(
+        shop.list(&format!("{past}&complete=true")).await,
+        json!({"periods": [], "next": null, "complete": true})
+    );
+    let early = shop.list(future).await;
+    assert_eq!(early["complete"], false);
+    assert!(early["pending"][0].as_str().unwrap().starts_with("not_ended: "), "{early}");
+    for format in ["json", "csv"] {
+        for (query, expected) in [(past, ["true", ""]), (future, ["false", "not_ended"]), ("?name=year", ["", ""])] {
+            let answer = shop.get(&format!("{ACCOUNTS}{query}&format={format}")).await;
+            assert_eq!(["quorate-complete", "quorate-pending"].map(|name| answer.header(name)), expected, "{query}");
+        }
+        let refused = shop.get(&format!("{ACCOUNTS}{future}&complete=true&format={format}")).await;
+        assert_eq!(refused.status, 409);
+        assert_eq!(refused.json(), json!({"code": "pending", "error": early["pending"][0]}));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn top_ranks_a_balance_from_its_latest_grant() {
+    let shop = Shop::with(credit(&["org"])).await;
+    shop.report("org=topped", 10_000).await;
+    ok(&shop.adjust(grant("1", "topped", 10_000)).await);
+    shop.report("org=low", 85).await;
+    ok(&shop.adjust(grant("2", "debtor", -101)).await);
+    assert_eq!(each(&shop.list("?top=3").await["periods"], "/client/org"), json!(["debtor", "low", "topped"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retired_rows_are_listed_and_deleted_by_any_of_their_keys() {
+    let shop = Shop::with(credit(&["org", "team"])).await;
+    for client in ["org=a team=1", "org=a team=2", "org=a team=3", "org=b team=1"] {
+        shop.report(client, 70).await;
+    }
+    let written = shop.put("p", credit(&["org"])).await;
+    assert_eq!(written["warnings"][0]["name"], "default/p", "{written}");
+    shop.report("org=a", 5).await;
+
+    let list = shop.list("?key.org=a").await;
+    assert_eq!(each(&list["periods"], "/used"), json!([70, 70, 70, 5]));
+    assert_eq!(each(&list["periods"], "/retired"), json!([true, true, true, null]));
+    assert_eq!(list["adjustments"], json!([]));
+    assert_eq!(each(&shop.paged("?key.org=a", "periods").await.into(), "/used"), json!([5, 70, 70, 70]));
+    assert_eq!(shop.lines("?key.org=a&format=csv").await.len(), 1 + 4);
+    assert_eq!(each(&shop.list("?top=2").await["periods"], "/used"), json!([5, 70]));
+
+    assert_eq!(shop.delete("").await.status, 400);
+    assert_eq!(ok(&shop.delete("?key.team=3").await), json!({"deleted": true, "retired": 1}));
+    assert_eq!(ok(&shop.delete("?key.org=a&key.team=2").await), json!({"deleted": true}));
+    assert_eq!(each(&shop.list("?key.org=a").await["periods"], "/used"), json!([70, 5]));
+    assert_eq!(ok(&shop.delete("?key.org=a").await), json!({"deleted": true, "retired": 1}));
+    assert_eq!(ok(&shop.delete("?key.org=a").await), json!({"deleted": false}));
+    assert_eq!(each(&shop.list("").await["periods"], "/client"), json!([{"org": "b", "team": "1"}]));
+    let deleted = ok(&ask(&shop.0.admin, Method::DELETE, "/v1/policies/default/p", "").await);
+    assert_eq!(deleted["warnings"][0]["name"], "default/p", "{deleted}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn key_that_only_retired_rows_have_never_selects_the_present_account() {
+    let shop = Shop::with(credit(&["org", "team", "user"])).await;
+    shop.report("org=a team=1 user=u", 70).await;
+    shop.put("p", credit(&["org"])).await;
+    shop.report("org=a", 5).await;
+    assert_eq!(each(&shop.list("?key.org=a&key.team=1").await["periods"], "/used"), json!([70]));
+    assert_eq!(ok(&shop.delete("?key.org=a&key.team=1").await), json!({"deleted": true, "retired": 1}));
+    assert_eq!(each(&shop.list("").await["periods"], "/used"), json!([5]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_with_a_cost_of_zero_sets_the_plan_of_later_reports() {
+    let mut spec = plans();
+    spec["limits"][0]["unit"] = "tokens".into();
+    let shop = Shop::with(spec).await;
+    ok(&shop.post("/v1/report", "org=a", json!({"costs": {"tokens": 1}})).await);
+    ok(&shop.post("/v1/check", "org=a plan=pro", json!({"hits": 0, "costs": {"tokens": 0}})).await);
+    assert_eq!(each(&shop.list("").await["periods"], "/planLimit"), json!([100_000]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn adjustments_of_all_clients_are_listed_with_note_and_earlier_figures() {
+    let shop = Shop::with(plans()).await;
+    shop.report("org=a", 7).await;
+    let id = "p".repeat(255);
+    let body = |note: &str| json!({"id": id, "client": {"org": "a"}, "name": "year", "grant": -5, "note": note});
+    let before = json!({"limit": 1000, "planLimit": 1000, "granted": 0, "used": 7, "reserved": 0});
+    let first = ok(&shop.adjust(body("=case, 81")).await);
+    assert_eq!(json!([first["before"], first["granted"], first["repeated"]]), json!([before, -5, false]));
+    let again = ok(&shop.adjust(body("another note")).await);
+    assert_eq!(json!([again["before"], again["granted"], again["repeated"]]), json!([before, -5, true]));
+    assert_eq!(shop.adjust(body(&"n".repeat(257))).await.status, 400);
+    ok(&shop.adjust(json!({"id": "2", "client": {"org": "b"}, "name": "year", "used": 3})).await);
+
+    let listed = shop.list("/adjustments?key.org=a").await["adjustments"].take();
+    let (time, start, end) = (&listed[0]["time"], &first["start"], &first["end"]);
+    let expected = json!([{
+        "id": id, "name": "year", "grant": -5, "time": time, "by": "anyone", "note": "=case, 81", "before": before,
+        "client": {"org": "a"}, "start": start, "end": end,
+    }]);
+    assert_eq!(listed, expected);
+    let [time, start, end] = [time, start, end].map(|text| text.as_str().unwrap());
+    let lines = [
+        "client.org,id,name,time,by,grant,used,note,start,end,\
+         before.limit,before.planLimit,before.granted,before.used,before.reserved",
+        &format!(r#"a,{id},year,{time},anyone,-5,,"'=case, 81",{start},{end},1000,1000,0,7,0"#),
+    ];
+    assert_eq!(shop.lines("/adjustments?key.org=a&format=csv").await, lines);
+    assert_eq!(shop.paged(&format!("/adjustments?endedBy={end}"), "adjustments").await.len(), 2);
+    assert_eq!(shop.list(&format!("/adjustments?endedAfter={end}")).await, json!({"adjustments": [], "next": null}));
+    assert_eq!(shop.get(&format!("{ACCOUNTS}/adjustments?key.team=a")).await.status, 400);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn grant_creates_no_account_whose_name_has_an_invisible_character() {
+    let shop = Shop::with(credit(&["org"])).await;
+    for org in ["acme\r", " acme", "acme\u{a0}", "ac\u{200b}me", "\u{feff}acme"] {
+        let refused = shop.adjust(grant("1", org, 5)).await;
+        assert_eq!((refused.status.as_u16(), &refused.json()["code"]), (400, &json!("invalid")), "{org:?}");
+    }
+    assert_eq!(shop.list("").await["periods"], json!([]));
+    ok(&shop.adjust(grant("1", "acme inc", 5)).await);
+    shop.report("org=acme\r", 1).await;
+    assert_eq!(ok(&shop.adjust(grant("2", "acme\r", 5)).await)["used"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn report_says_whether_it_was_recorded_or_repeated() {
+    let mut spec = plans();
+    spec["limits"][0]["unit"] = "tokens".into();
+    spec["overrides"] = json!([{"match": [{"key": "org", "exact": "own"}], "exempt": true}]);
+    let shop = Shop::with(spec).await;
+    let slots = json!({"name": "running", "algorithm": "Concurrency", "limit": 2, "holdTimeout": "1h"});
+    shop.put("slots", json!({"countBy": ["user"], "limits": [slots]})).await;
+    let tokens = json!({"costs": {"tokens": 100}, "id": "1"});
+    for (entries, body, expected) in [
+        ("org=a", tokens.clone(), json!([true, false, null])),
+        ("org=a", tokens, json!([true, true, null])),
+        ("org=a", json!({}), json!([true, false, null])),
+        ("team=a", json!({"hits": 1, "id": "2"}), json!([false, false, "no_policy"])),
+        ("team=a", json!({"hits": 1, "id": "2"}), json!([false, false, "no_policy"])),
+        ("org=own", json!({"hits": 1}), json!([false, false, "exempt"])),
+        ("org=own user=u", json!({"costs": {"tokens": 1}}), json!([false, false, "exempt"])),
+        ("org=a user=u", json!({"hits": 1, "costs": {"tokns": 1}}), json!([false, false, "no_limit"])),
+    ] {
+        let answer = ok(&shop.post("/v1/report", entries, body.clone()).await);
+        assert_eq!(json!([answer["recorded"], answer["repeated"], answer["reason"]]), expected, "{entries} {body}");
+    }
+    assert_eq!(each(&shop.list("").await["periods"], "/used"), json!([100]));
+    for (reason, count) in [("no_policy", 2), ("exempt", 2), ("no_limit", 1)] {
+        shop.assert_metric(&format!(r#"quorate_unrecorded_reports_total{{door="http",reason="{reason}"}} {count}"#))
+            .await;
+    }
+    shop.assert_metric("quorate_repeated_reports_total 1").await;
+    shop.assert_metric(r#"quorate_report_ids{domain="shop"} 1"#).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_denial_goes_through_the_log_when_its_event_is_due() {
+    let shop = Shop::with(plans()).await;
+    shop.put("other", json!({"countBy": ["team"], "limits": plans()["limits"], "accounts": {"thresholds": [100]}}))
+        .await;
+    shop.report("team=t", 1000).await;
+    shop.report("org=a", 995).await;
+    // No plan has room for the first, so it has no event, and the node then knows the client as denied.
+    for hits in [2000, 7, 7] {
+        assert_eq!(shop.post("/v1/check", "org=a", json!({"hits": hits})).await.status, 429);
+    }
+    let events = async |query: &str| ok(&shop.get(&format!("/v1/events/default{query}")).await);
+    let all = events("").await;
+    assert_eq!(each(&all["events"], "/data/denied"), json!([null, true]));
+    for (query, used) in
+        [("?policy=other", json!([1000])), ("?key.org=a", json!([995])), ("?policy=other&key.org=a", json!([]))]
+    {
+        let filtered = events(query).await;
+        assert_eq!((each(&filtered["events"], "/data/used"), &filtered["next"]), (used, &all["next"]), "{query}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn explain_warns_of_hits_that_count_twice_and_of_denials_without_a_cost() {
+    let shop = Shop::with(plans()).await;
+    let warnings = async |entries: &str, body: Value| {
+        each(&ok(&shop.post("/v1/explain", entries, body).await)["policies"], "/warnings/0")
+    };
+    let twice = warnings("org=a,org=b,org=a user=u", json!({})).await;
+    assert!(twice[0].is_null() && twice[1].is_null(), "{twice}");
+    assert!(twice[2].as_str().unwrap().contains("the limit year bills the hits twice"), "{twice}");
+
+    let tokens = json!({"name": "tokens", "algorithm": "Balance", "limit": 0, "unit": "tokens"});
+    shop.put("p", json!({"countBy": ["org"], "limits": [tokens], "accounts": {}})).await;
+    assert_eq!(warnings("org=a,org=a user=u", json!({"costs": {"tokens": 1}})).await, json!([null, null]));
+    let without = warnings("org=a", json!({})).await;
+    assert!(without[0].as_str().unwrap().contains("also denies requests without a cost in tokens"), "{without}");
+}
