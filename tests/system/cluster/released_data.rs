@@ -61,6 +61,23 @@ fn sorted_by_id(list: &Value) -> Value {
     list
 }
 
+/// 0.4.0 wrote no event for a denial. Removes such events from a list, and numbers the others and the cursor as
+/// if they had never been written.
+fn without_denial_events(mut answer: Value) -> Value {
+    let Some(events) = answer.get_mut("events").and_then(Value::as_array_mut) else { return answer };
+    let mut removed = 0;
+    events.retain_mut(|event| {
+        let (stream, number) = event["id"].as_str().unwrap().split_once('-').unwrap();
+        event["id"] = format!("{stream}-{}", number.parse::<u64>().unwrap() - removed).into();
+        let is_denial = event["data"]["denied"] == true;
+        removed += u64::from(is_denial);
+        !is_denial
+    });
+    let next = u128::from_str_radix(answer["next"].as_str().unwrap(), 16).unwrap();
+    answer["next"] = format!("{:032x}", next - u128::from(removed)).into();
+    answer
+}
+
 /// Whether a reply of the Redis protocol is the recorded one. Only the seconds of `TTL` and `CL.THROTTLE` may differ;
 /// all other integers in the replies to these commands are below the tolerance.
 fn reply_agrees(command: &str, recorded: &str, actual: &str) -> bool {
@@ -105,6 +122,7 @@ pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_pa
         let body = step.get("body").map_or_else(Bytes::new, |body| body.to_string().into());
         let response = client.send(method.parse().unwrap(), path, body).await.unwrap();
         let answer = if response.text().is_empty() { Value::Null } else { response.json() };
+        let answer = if release.ends_with("0.4.0") { without_denial_events(answer) } else { answer };
         assert!(
             step["status"] == response.status && agrees(&step["answer"], &answer),
             "{}:{line}: {method} {path} has another answer {when}\nrecorded: {} {}\n     now: {} {}",
