@@ -466,7 +466,8 @@ spec:
                       type: string
                     reason:
                       description: |-
-                        The kind of warning, in one stable word. `CountsNothing`: no policy counts the binding's requests.
+                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
+                        removed `accounts` or lowered `keepPeriods`. `CountsNothing`: no policy counts the binding's requests.
                         `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
                         precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
                         policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
@@ -819,7 +820,8 @@ spec:
                       type: string
                     reason:
                       description: |-
-                        The kind of warning, in one stable word. `CountsNothing`: no policy counts the binding's requests.
+                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
+                        removed `accounts` or lowered `keepPeriods`. `CountsNothing`: no policy counts the binding's requests.
                         `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
                         precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
                         policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
@@ -1620,7 +1622,8 @@ spec:
                       type: string
                     reason:
                       description: |-
-                        The kind of warning, in one stable word. `CountsNothing`: no policy counts the binding's requests.
+                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
+                        removed `accounts` or lowered `keepPeriods`. `CountsNothing`: no policy counts the binding's requests.
                         `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
                         precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
                         policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
