@@ -20,7 +20,7 @@ use crate::log::sessions::Sessions;
 use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
-use crate::tables::accounts::{AccountClock, AccountRegister, EditTime, Events, Statements, TermsPass};
+use crate::tables::accounts::{AccountClock, AccountRegister, EditTime, Events, TermsPass};
 use crate::tables::binding_table::BindingTable;
 use crate::tables::counters::Counters;
 use crate::tables::keyspaces::KeyspaceTable;
@@ -29,6 +29,7 @@ use crate::tables::policy_table::PolicyTable;
 use crate::tables::report_ids::ReportIds;
 use crate::tables::reservation_table::{ReservationTable, legacy};
 use crate::tables::slot_queues::SlotQueues;
+use crate::tables::statements::Statements;
 use crate::tables::text_hash::domain_hash;
 
 /// The whole replicated state; by default that before the bootstrap. Clones share everything large.

@@ -1,10 +1,10 @@
 //! Reads accounts and events in two steps. The first copies a bounded number of references while the state is locked. The
 //! second decodes them, and needs no lock.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::lookup::ids_by_book;
+pub use super::lookup::AccountPosition;
+use super::lookup::{distinct, ids_by_book, keys_of, visit};
 use super::statement::{Completeness, Pending, Statement};
 use super::trail::adjustments_of;
 use super::{TermsSource, load, running_period};
@@ -16,28 +16,17 @@ use crate::log::command::CounterId;
 use crate::policy::conditions::value_of;
 use crate::policy::{Policy, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{
-    Account, AccountClock, Book, DatePeaks, EndRange, OpenCharges, Statements, UnsettledPeriods,
-};
+use crate::tables::accounts::{Account, AccountClock, Book, DatePeaks, EndRange, OpenCharges};
 use crate::tables::algorithm::CounterValue;
-use crate::tables::counters::{Counter, CounterKind, CounterShard};
+use crate::tables::counters::CounterKind;
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
+use crate::tables::statements::{Statements, UnsettledPeriods};
 
-/// How many counters one page visits, and how many accounts or adjustments it takes.
-const VISITED_MAX: usize = 8192;
-const ACCOUNTS_MAX: usize = 256;
 /// How many of its latest adjustments a client's page has.
 const ADJUSTMENTS_MAX: usize = 100;
 /// How many encoded bytes a page of events has, besides its last one.
 const EVENTS_BYTES_MAX: usize = 256 << 10;
-
-/// The order of all periods of a policy. It has no meaning, but never changes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct AccountPosition {
-    pub account: [u8; 16],
-    pub period: u32,
-}
 
 /// Which periods to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,39 +223,8 @@ impl AccountPage {
     }
 }
 
-/// The counters of a policy and a kind that one page has, and where the next page begins.
-pub(super) fn visit(
-    state: &ReplicatedState,
-    policy: PolicyId,
-    kind: CounterKind,
-    from: AccountPosition,
-) -> (Vec<(&CounterShard, &Counter)>, Option<AccountPosition>) {
-    let (mut listed, mut next) = (Vec::new(), None);
-    for (visited, (shard, counter)) in state.counters.from(CounterId(from.account)).enumerate() {
-        if visited == VISITED_MAX || listed.len() == ACCOUNTS_MAX {
-            next = Some(AccountPosition { account: counter.id.0, period: 0 });
-            break;
-        }
-        if counter.policy() == policy && counter.kind() == kind {
-            listed.push((shard, counter));
-        }
-    }
-    state.counters.warm_extensions(listed.iter().map(|(_, counter)| counter.id));
-    (listed, next)
-}
-
 fn has_keys(book: &Book, client: &[(String, String)]) -> bool {
     client.iter().all(|(key, _)| book.keys.contains(key))
-}
-
-pub(super) fn keys_of<'a>(books: impl Iterator<Item = &'a Book>) -> Vec<String> {
-    distinct(books.flat_map(|book| &book.keys).map(String::as_str))
-}
-
-/// In the order of their first occurrence.
-fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    texts.filter(|text| seen.insert(*text)).map(ToOwned::to_owned).collect()
 }
 
 /// Some events of one namespace, the oldest first.

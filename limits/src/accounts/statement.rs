@@ -7,9 +7,10 @@ use crate::base::date::Date;
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{AccountClock, Book, EndRange, Losses, Statements};
+use crate::tables::accounts::{AccountClock, Book, EndRange};
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyRow;
+use crate::tables::statements::{Losses, Statements};
 
 /// Why a list can still change. Waiting ends that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::load;
-use super::reading::{AccountPosition, keys_of, visit};
+use super::lookup::{AccountPosition, keys_of, visit};
 use crate::log::accounts::Adjustment;
 use crate::log::command::CounterId;
 use crate::policy::{Policy, PolicyId, PolicyName};

@@ -35,8 +35,7 @@ use crate::policy::staging::Staging;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::{HashOfRest, Origin, ReplicatedState};
 use crate::tables::accounts::{
-    Account, AccountRegister, Books, Events, Retirements, SinceRaise, Statements, StoredAdjustment, StoredEvents,
-    TermsPass,
+    Account, AccountRegister, Books, Events, Retirements, SinceRaise, StoredAdjustment, StoredEvents, TermsPass,
 };
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords, sliding_bins};
 use crate::tables::binding_table::{BindingTable, StoredBindings};
@@ -48,6 +47,7 @@ use crate::tables::policy_table::{KeptUntil, PolicyTable, StoredTable};
 use crate::tables::report_ids::{ReportIds, StoredReportIds};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations, StoredSpendings};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
+use crate::tables::statements::Statements;
 use crate::tables::variants;
 
 /// The versions of a snapshot: the second with [`Level::has_snapshot_version_2`], and so on. All can be read.

@@ -9,10 +9,11 @@ use crate::base::level::Level;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book, EndRange, Losses, Statements};
+use crate::tables::accounts::{Account, Book, EndRange};
 use crate::tables::algorithm::calendar_window;
 use crate::tables::counters::{Counter, CounterKind, CounterShard, Label};
 use crate::tables::policy_table::PolicyTable;
+use crate::tables::statements::{Losses, Statements};
 
 /// Some books of each policy. None of the lists is empty.
 type BooksByPolicy<'a> = BTreeMap<PolicyId, Vec<&'a Book>>;

@@ -13,6 +13,7 @@ pub mod policy_table;
 pub mod report_ids;
 pub mod reservation_table;
 pub mod slot_queues;
+pub mod statements;
 pub mod text_hash;
 pub mod variants;
 pub mod views;

@@ -6,11 +6,11 @@ mod adjustment;
 mod books;
 mod closing;
 pub(crate) mod cover;
+mod end_range;
 mod events;
 pub(crate) mod marks;
 mod open_charges;
 mod placing;
-mod statements;
 mod tally;
 mod terms_pass;
 
@@ -20,10 +20,10 @@ pub(crate) use self::account::Account;
 pub(crate) use self::adjustment::StoredAdjustment;
 pub(crate) use self::books::{Book, Books, EditTime, Retirements};
 pub(crate) use self::closing::{AccountClock, DatePeaks, SinceRaise};
+pub(crate) use self::end_range::EndRange;
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
 pub(crate) use self::events::{Events, StoredEvents};
 pub(crate) use self::open_charges::{OpenCharges, PeriodId};
-pub(crate) use self::statements::{EndRange, Losses, Statements, UnsettledPeriods};
 pub(crate) use self::tally::{Tally, saturated};
 pub(crate) use self::terms_pass::TermsPass;
 

@@ -10,8 +10,9 @@ use crate::base::indexes::{change_sum, set_member};
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
 use crate::policy::{Algorithm, PolicyId};
-use crate::tables::accounts::{OpenCharges, UnsettledPeriods};
+use crate::tables::accounts::OpenCharges;
 use crate::tables::algorithm::calendar_window;
+use crate::tables::statements::UnsettledPeriods;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ChargeIndex {

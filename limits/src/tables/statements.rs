@@ -12,13 +12,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::losses::{EndRange, Losses};
+pub(crate) use self::losses::Losses;
 use self::losses::{EndRanges, PolicyLosses};
 use self::period_ends::PeriodEnds;
 pub(crate) use self::unsettled::UnsettledPeriods;
-use super::{Account, AccountClock, Book, Books};
 use crate::base::date::Date;
 use crate::policy::{PolicyId, PolicyName};
+use crate::tables::accounts::{Account, AccountClock, Book, Books, EndRange};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
 
 /// How many policies without accounts keep their losses, in case they come back.

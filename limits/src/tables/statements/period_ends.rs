@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::losses::{EndRange, Losses};
-use crate::tables::accounts::{AccountClock, Book, Tally};
+use super::losses::Losses;
+use crate::tables::accounts::{AccountClock, Book, EndRange, Tally};
 
 /// Beyond this many, the oldest count as dropped. Clients share their ends, unless overrides give them other calendars.
 const ENDS_MAX: usize = 8192;

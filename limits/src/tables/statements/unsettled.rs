@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::EndRange;
 use crate::base::indexes::change_sum;
 use crate::policy::PolicyId;
-use crate::tables::accounts::Book;
+use crate::tables::accounts::{Book, EndRange};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ReservedPeriod {

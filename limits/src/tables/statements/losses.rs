@@ -5,40 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::tables::accounts::EndRange;
+
 const RANGES_MAX: usize = 16;
 /// Beyond this many names in a policy, the oldest losses count for all its limits.
 const NAMES_MAX: usize = 32;
-
-/// Ends of periods, in seconds. It includes both bounds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct EndRange {
-    pub first: u64,
-    pub last: u64,
-}
-
-impl EndRange {
-    pub fn only(end: u64) -> Self {
-        Self { first: end, last: end }
-    }
-
-    /// The ends that are later than `after`, and not later than `by`.
-    pub fn between(after: u64, by: u64) -> Self {
-        Self { first: after.saturating_add(1), last: by }
-    }
-
-    pub fn contains(self, end: u64) -> bool {
-        (self.first..=self.last).contains(&end)
-    }
-
-    pub fn meets(self, other: Self) -> bool {
-        self.first.max(other.first) <= self.last.min(other.last)
-    }
-
-    /// The smallest range that has both.
-    pub fn merged(self, other: Self) -> Self {
-        Self { first: self.first.min(other.first), last: self.last.max(other.last) }
-    }
-}
 
 /// In order.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
