@@ -64,7 +64,7 @@ impl Leap {
 /// seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SinceRaise {
-    /// The date at which the level was raised; 0 if there was none.
+    /// The latest date before the level was raised; 0 if there was none.
     date: u64,
     /// [`DatePeaks::count`] at that time.
     count: u32,
@@ -87,7 +87,8 @@ pub(crate) struct DatePeaks {
 impl DatePeaks {
     /// Begins the rules of [`INVOICES`](crate::base::level::INVOICES).
     pub fn raise(&mut self, today: Date) {
-        self.since_raise = Some(SinceRaise { date: today.seconds(), count: self.count, reached: 0 });
+        let date = latest_since(&self.peaks, 0, today.seconds());
+        self.since_raise = Some(SinceRaise { date, count: self.count, reached: 0 });
     }
 
     /// Whether a leap moves an open period back that starts at this second. Each leap keeps the rule of its feature level.
