@@ -162,8 +162,9 @@ impl Cluster {
     /// Whether the client of a request has an account in a policy.
     pub fn has_account(&self, policy: &PolicyName, request: &Request) -> bool {
         let page = self.machine.account(policy, &client_of(&request.descriptors[0]));
-        // A running counter from before the accounts is listed too, but remembers no keys.
-        let is_account = |row: AccountPeriod| row.terms.is_none_or(|terms| terms.keys.is_some());
+        // A running counter from before the accounts is listed too, but remembers no keys. A retired account
+        // has paid for no other.
+        let is_account = |row: AccountPeriod| !row.is_retired && row.terms.is_none_or(|terms| terms.keys.is_some());
         page.is_some_and(|page| page.periods(PeriodSpan::Open).any(|(_, row)| is_account(row)))
     }
 
