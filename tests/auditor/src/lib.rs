@@ -1,0 +1,19 @@
+//! An auditor that keeps a ledger from the customer's side, and compares it with the accounts of a real node.
+//!
+//! It lives through seeded random years, notes what it was served under which terms, and checks
+//! [sentences](sentences::Sentence) that any customer or seller would agree to. It knows only the HTTP API, and must not
+//! copy the rules of the state machine: a mistake in those rules would then pass.
+//!
+//! `YEARS` (default 100) and `FIRST` (default 0) choose the seeds. A failure prints its seed and a shortened story.
+#![cfg(test)]
+
+mod api;
+mod calendar;
+mod ledger;
+mod period;
+mod price_list;
+mod rows;
+mod script;
+mod sentences;
+mod year;
+mod years;

@@ -1,0 +1,131 @@
+//! What any customer or seller would agree to.
+
+use std::fmt;
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Class {
+    /// A period is shown or billed under the wrong terms.
+    Terms,
+    /// An event is false, missing or repeated.
+    Events,
+    /// Usage is counted twice, or lost.
+    Counting,
+    /// A part of a statement looks like the whole.
+    Statements,
+    /// An edit of the policy hides money.
+    Edits,
+    /// A change of money cannot be traced.
+    Trail,
+    /// A valid request fails.
+    Service,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Sentence {
+    PlanIsShown,
+    IncludedIsNotOverage,
+    NothingElseIsFree,
+    ShownIsEnforced,
+    OldFormulasHold,
+    TopUpIsUsable,
+    RefundUndoesCharge,
+    CutOffIsAnnounced,
+    ThresholdIsAnnounced,
+    EventIsTrue,
+    EventIsNotRepeated,
+    BilledOnce,
+    SenderLearnsOutcome,
+    CompleteIsWhole,
+    CompleteNeverChanges,
+    QuietMonthIsComplete,
+    CsvAgrees,
+    EditWarns,
+    RetiredIsMarked,
+    RetiredMoneyStays,
+    GrantsAreTraced,
+    RequestsAreAnswered,
+}
+
+impl Sentence {
+    pub fn class(self) -> Class {
+        match self {
+            Self::PlanIsShown
+            | Self::IncludedIsNotOverage
+            | Self::NothingElseIsFree
+            | Self::ShownIsEnforced
+            | Self::OldFormulasHold
+            | Self::TopUpIsUsable
+            | Self::RefundUndoesCharge => Class::Terms,
+            Self::CutOffIsAnnounced | Self::ThresholdIsAnnounced | Self::EventIsTrue | Self::EventIsNotRepeated => {
+                Class::Events
+            }
+            Self::BilledOnce | Self::SenderLearnsOutcome => Class::Counting,
+            Self::CompleteIsWhole | Self::CompleteNeverChanges | Self::QuietMonthIsComplete | Self::CsvAgrees => {
+                Class::Statements
+            }
+            Self::EditWarns | Self::RetiredIsMarked | Self::RetiredMoneyStays => Class::Edits,
+            Self::GrantsAreTraced => Class::Trail,
+            Self::RequestsAreAnswered => Class::Service,
+        }
+    }
+
+    /// Whether the ledger and the accounts differ from then on, so that later findings would mean nothing.
+    pub fn ends_the_audit(self) -> bool {
+        matches!(self, Self::BilledOnce | Self::RequestsAreAnswered)
+    }
+}
+
+impl fmt::Display for Sentence {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(match self {
+            Self::PlanIsShown => {
+                "An open period shows the plan in force, and an ended one the plan that it ended with."
+            }
+            Self::IncludedIsNotOverage => "Nobody is billed overage for what their plan or a top-up included.",
+            Self::NothingElseIsFree => "A higher plan covers only what was served under it.",
+            Self::ShownIsEnforced => "A request is admitted exactly if it fits into what the list shows as left.",
+            Self::OldFormulasHold => "A program for 0.4.0 computes the right remainder and overage from a row.",
+            Self::TopUpIsUsable => "A top-up adds its full amount to what is left.",
+            Self::RefundUndoesCharge => "A charge and its refund change nothing.",
+            Self::CutOffIsAnnounced => "Whoever is cut off has had an event since their last top-up or upgrade.",
+            Self::ThresholdIsAnnounced => "A threshold that was reached has been announced.",
+            Self::EventIsTrue => "An event announces only what has happened.",
+            Self::EventIsNotRepeated => "A threshold is announced again only after an adjustment or a new plan.",
+            Self::BilledOnce => "What was served, reserved or granted is on the account, once.",
+            Self::SenderLearnsOutcome => "The sender learns if a request was a repeat, or was recorded nowhere.",
+            Self::CompleteIsWhole => "A statement that calls itself complete is final, and has all that was served.",
+            Self::CompleteNeverChanges => "A statement that calls itself complete never changes.",
+            Self::QuietMonthIsComplete => "A month in which nothing was lost has a complete statement.",
+            Self::CsvAgrees => "The CSV has the columns of 0.4.0, and says the same as the JSON.",
+            Self::EditWarns => "An edit that retires accounts gets a warning.",
+            Self::RetiredIsMarked => "A row is marked as retired exactly if its limit no longer decides.",
+            Self::RetiredMoneyStays => "An edit drops no open period, and no balance that is not 0.",
+            Self::GrantsAreTraced => "The adjustments of a period add up to what it shows as granted.",
+            Self::RequestsAreAnswered => "A valid request gets a valid response.",
+        })
+    }
+}
+
+/// A sentence that does not hold.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    pub sentence: Sentence,
+    pub evidence: String,
+}
+
+/// The first finding for each sentence.
+#[derive(Default)]
+pub struct Findings(pub Vec<Finding>);
+
+impl Findings {
+    pub fn require(&mut self, sentence: Sentence, holds: bool, evidence: impl FnOnce() -> String) {
+        if !holds && !self.has(sentence) {
+            self.0.push(Finding { sentence, evidence: evidence() });
+        }
+    }
+
+    pub fn has(&self, sentence: Sentence) -> bool {
+        self.0.iter().any(|finding| finding.sentence == sentence)
+    }
+}
