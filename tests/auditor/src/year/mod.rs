@@ -228,7 +228,7 @@ impl Year {
             match self.ledger.periods.get_mut(&PeriodKey::of(&event.row)) {
                 Some(period) => period.audit_event(&event, after_denial, &mut self.findings),
                 None => {
-                    self.findings.require(Sentence::EventIsTrue, false, || format!("no such period: {}", event.row))
+                    self.findings.require(Sentence::EventIsTrue, false, || format!("no such period: {}", event.row));
                 }
             }
         }
