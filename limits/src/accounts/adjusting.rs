@@ -3,9 +3,9 @@
 use super::lookup::ids_of;
 use super::settling::give_back;
 use super::{
-    Changed, announce, has_room_for_adjustment, kept_adjustment, load, note_deletion, note_period, terms_source,
+    Changed, announce, has_room_for_adjustment, kept_adjustment, load, note_deletion, note_period, update_terms,
 };
-use crate::decide::{Novelty, OpenAccount, Purpose};
+use crate::decide::{AccountTarget, Novelty, OpenAccount, Purpose};
 use crate::log::accounts::{
     AccountChange, AccountCommand, AccountOutcome, AccountPeriod, Adjust, Adjustment, Booked, Figures, Trace,
 };
@@ -98,14 +98,14 @@ fn adjust_once(
         let id = account.0;
         account.write(state, policy);
         if novelty != Novelty::None {
-            note_period(state, policy, id, novelty == Novelty::Adoption);
+            note_period(state, policy, id, novelty);
         }
         if may_be_stale {
             state.terms_pass.enqueue(policy, id);
         }
     }
     state.counters.put(entry, policy, Algorithm::Balance, adjusted.record);
-    announce(state, (policy, adjusted.id, adjusted.period));
+    announce(state, policy, adjusted.id, adjusted.period);
     let period = open_period(state, policy, adjusted.id);
     Ok(outcome(state, Booked { period, before: adjusted.before, is_repeated: false }))
 }
@@ -129,10 +129,11 @@ fn plan_writes(
     let (context, charge) = (state.decision_context(state.now), &adjust.charge);
     let (mut accounts, mut growth, mut adjusted) = (Vec::new(), 0, None);
     for (limit, id) in context.limits_of(row, charge) {
-        let Some(mut open) = context.open_account((row, charge), (&limit, id), Purpose::Adjust) else { continue };
+        let target = AccountTarget { row, charge, limit: &limit, id };
+        let Some(mut open) = context.open_account(target, Purpose::Adjust) else { continue };
         let OpenAccount { book, novelty, weight, .. } = open;
         let (account, novelty) = if limit.name == adjust.limit {
-            adjusted = Some(book_adjustment(state, (&mut open.account, book), adjust, entry, note)?);
+            adjusted = Some(book_adjustment(state, &mut open.account, book, adjust, entry, note)?);
             (open.account, novelty)
         } else if novelty.is_new_account() {
             (open.account, novelty)
@@ -151,7 +152,8 @@ fn plan_writes(
 /// Changes the newest period of an account, and links the adjustment to it.
 fn book_adjustment(
     state: &ReplicatedState,
-    (account, book): (&mut Account, &Book),
+    account: &mut Account,
+    book: &Book,
     adjust: &Adjust,
     entry: CounterId,
     note: Option<&str>,
@@ -200,7 +202,7 @@ fn open_period(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Opti
     if let Some(calendar) = book.calendar.as_ref().filter(|_| account.has_ended(clock)) {
         account.enter((account.estimate_period(calendar, clock), false), calendar, book, clock);
     }
-    terms_source(state, policy)?.update(&mut account, book, clock);
+    update_terms(state, policy, &mut account, book)?;
     Some(account.show(account.newest(), account.client(book), book, clock))
 }
 

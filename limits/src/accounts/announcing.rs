@@ -1,7 +1,7 @@
 //! What follows a decision or a settlement: the events for the thresholds that a period has reached, and for a denial.
 
 use super::{Changed, load, note_period};
-use crate::decide::{DeniedAccount, FollowUp, Novelty};
+use crate::decide::{DecisionContext, DeniedAccount, FollowUp};
 use crate::log::accounts::{AccountPeriod, Event};
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::Decision;
@@ -11,17 +11,16 @@ use crate::tables::accounts::PeriodId;
 use crate::tables::accounts::marks::USED_UP;
 
 /// Must follow, in the same log entry, whatever raises a period's `used` or ends one of its reservations.
-pub(crate) fn announce(
-    state: &mut ReplicatedState,
-    (policy, id, period): (PolicyId, CounterId, PeriodId),
-) -> Option<()> {
+pub(crate) fn announce(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, period: PeriodId) -> Option<()> {
     let (mut account, book) = load(state, policy, id)?;
     let (thresholds, clock) = (state.table.row(policy)?.policy.thresholds(), state.account_clock());
     let (mut due, mut is_changed) = (Vec::new(), false);
     let tally = account.change(period, |account, tally| {
         let (before, open) = (tally.clone(), account.open_charges(tally, clock));
+        tally.reduce_stints(open);
         let percent = if state.level.remembers_terms() {
             tally.follow_plan(open);
+            tally.note_soft_overage(open);
             tally.percent(open)
         } else {
             tally.legacy_percent(tally.used(open)).unwrap_or(0)
@@ -55,13 +54,13 @@ fn write_event(state: &mut ReplicatedState, policy: PolicyId, period: AccountPer
 /// Does what a decision has left to do for an account that it has written.
 pub(crate) fn follow_up(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, task: FollowUp) {
     match task {
-        FollowUp::Announce(period) => _ = announce(state, (policy, id, period)),
-        FollowUp::NotePeriod { is_adopted } => note_period(state, policy, id, is_adopted),
+        FollowUp::Announce(period) => _ = announce(state, policy, id, period),
+        FollowUp::NotePeriod(novelty) => note_period(state, policy, id, novelty),
         FollowUp::Refresh => state.terms_pass.enqueue(policy, id),
     }
 }
 
-/// Must follow every denial. Few change anything.
+/// Must follow every denial. Few change anything. The `charges` of a partial request must have the fewest hits that it takes.
 #[inline]
 pub(crate) fn write_denial(state: &mut ReplicatedState, charges: &[Charge], denial: &Decision, is_partial: bool) {
     if charges.iter().any(Charge::sets_keys) {
@@ -70,10 +69,11 @@ pub(crate) fn write_denial(state: &mut ReplicatedState, charges: &[Charge], deni
 }
 
 fn write_denied_accounts(state: &mut ReplicatedState, charges: &[Charge], denial: &Decision, is_partial: bool) {
-    let context = state.decision_context(state.now);
+    let forgoes_overdraft = is_partial && charges.iter().any(|charge| charge.hits > 0);
+    let context = DecisionContext { forgoes_overdraft, ..state.decision_context(state.now) };
     let (mut writes, clock) = (Vec::new(), context.account_clock());
     let may_be_stale = charges.iter().any(|charge| charge.sets_keys() && context.may_have_stale_plan(charge));
-    for denied in context.denied_accounts(charges, denial, is_partial) {
+    for denied in context.denied_accounts(charges, denial) {
         let DeniedAccount { policy, account, book, novelty, has_event } = denied;
         let shown = has_event.then(|| account.show(account.newest(), account.client(book), book, clock));
         writes.push((policy, Changed::new(account, book), novelty, shown));
@@ -83,7 +83,7 @@ fn write_denied_accounts(state: &mut ReplicatedState, charges: &[Charge], denial
         let id = account.0;
         account.write(state, policy);
         if novelty.is_new_account() {
-            note_period(state, policy, id, novelty == Novelty::Adoption);
+            note_period(state, policy, id, novelty);
         }
         if may_be_stale {
             state.terms_pass.enqueue(policy, id);

@@ -15,7 +15,7 @@ mod trail;
 pub(crate) use self::adjusting::apply;
 pub(crate) use self::announcing::{announce, follow_up, write_denial};
 pub use self::reading::{AccountPage, AccountPosition, EventPage, PeriodSpan};
-pub(crate) use self::refreshing::{note_overrides, refresh_terms};
+pub(crate) use self::refreshing::{note_expiries, note_overrides, refresh_terms};
 pub(crate) use self::running::running_period;
 pub(crate) use self::settling::{Difference, prepare_end, prepare_forgotten, settle, settle_earlier};
 pub use self::statement::{Completeness, Lost, Pending};
@@ -38,6 +38,26 @@ fn load(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<(Acc
 
 fn terms_source(state: &ReplicatedState, policy: PolicyId) -> Option<TermsSource<'_>> {
     Some(TermsSource { row: state.table.row(policy)?, overrides: &state.overrides, level: state.level })
+}
+
+/// Gives an account the keys of another account of its client, if those are newer. Returns whether they are.
+fn inherit_keys(state: &ReplicatedState, policy: PolicyId, account: &mut Account, book: &Book) -> bool {
+    state.decision_context(state.now).inherit_keys(policy, account, book)
+}
+
+/// The counter of an account with the [latest keys](inherit_keys) of its client, for a reader that sees no other counter.
+fn with_latest_keys(state: &ReplicatedState, policy: PolicyId, id: CounterId, value: CounterValue) -> CounterValue {
+    let books = state.table.row(policy).map(|row| &row.books).filter(|books| books.all().nth(1).is_some());
+    let read = books.and_then(|books| Account::read(id, &value, books, state.account_clock()));
+    let Some((mut account, book)) = read else { return value };
+    if inherit_keys(state, policy, &mut account, book) { account.store(book) } else { value }
+}
+
+/// Gives an account the latest keys of its client, and its open period the plan that they select. `None` if the policy has gone.
+fn update_terms(state: &ReplicatedState, policy: PolicyId, account: &mut Account, book: &Book) -> Option<()> {
+    inherit_keys(state, policy, account, book);
+    terms_source(state, policy)?.update(account, book, state.account_clock());
+    Some(())
 }
 
 /// An account that is ready to be written.

@@ -1,7 +1,8 @@
 //! Changes a period by what a reservation has really used, or by what a gateway's request has not.
 
-use super::{Changed, announce, load, note_period, terms_source};
+use super::{Changed, announce, load, note_period, update_terms};
 use crate::base::time::ClusterTime;
+use crate::decide::Novelty;
 use crate::log::accounts::GivenBack;
 use crate::log::command::{CounterId, ReservationId};
 use crate::policy::PolicyId;
@@ -25,13 +26,15 @@ fn overdrawn(tally: &Tally, amount: u64) -> u64 {
 /// gone, or has no such period.
 fn prepared<'a>(
     state: &'a ReplicatedState,
-    (policy, id, period): (PolicyId, CounterId, PeriodId),
+    policy: PolicyId,
+    id: CounterId,
+    period: PeriodId,
     clock: AccountClock<'_>,
 ) -> Option<(Account, &'a Book)> {
     let (mut account, book) = load(state, policy, id)?;
     if state.level.remembers_terms() {
         if state.terms_pass.has_work() {
-            terms_source(state, policy)?.update(&mut account, book, clock);
+            update_terms(state, policy, &mut account, book)?;
         }
         account.change(period, |account, tally| tally.follow_plan(account.open_charges(tally, clock)))?;
     }
@@ -42,8 +45,8 @@ fn prepared<'a>(
 pub(crate) fn prepare_end(state: &mut ReplicatedState, id: ReservationId) {
     let reservation = state.reservations.get(id).filter(|_| state.level.remembers_terms());
     let periods: Vec<_> = reservation.into_iter().flat_map(|reservation| reservation.periods()).collect();
-    for period @ (policy, ..) in periods {
-        if let Some((account, book)) = prepared(state, period, state.account_clock()) {
+    for (policy, counter, period) in periods {
+        if let Some((account, book)) = prepared(state, policy, counter, period, state.account_clock()) {
             Changed::new(account, book).write(state, policy);
         }
     }
@@ -61,7 +64,7 @@ pub(crate) fn prepare_forgotten(state: &mut ReplicatedState, charges: &[Reserved
     }
     for (charge, period) in in_periods() {
         let clock = AccountClock { open: &open, ..state.account_clock() };
-        if let Some((account, book)) = prepared(state, (charge.policy, charge.counter, period), clock) {
+        if let Some((account, book)) = prepared(state, charge.policy, charge.counter, period, clock) {
             Changed::new(account, book).write(state, charge.policy);
         }
     }
@@ -75,7 +78,7 @@ pub(crate) fn settle(
     period: PeriodId,
     difference: Difference,
 ) -> Option<u64> {
-    let (mut account, book) = prepared(state, (charge.policy, charge.counter, period), state.account_clock())?;
+    let (mut account, book) = prepared(state, charge.policy, charge.counter, period, state.account_clock())?;
     let mut result = 0;
     account.change(period, |_, tally| match difference {
         Difference::More(amount) => {
@@ -106,7 +109,7 @@ pub(crate) fn settle_earlier(
         return Some(0);
     }
     account.enter((account.estimate_period(calendar, clock), false), calendar, book, clock);
-    terms_source(state, charge.policy)?.update(&mut account, book, clock);
+    update_terms(state, charge.policy, &mut account, book)?;
     let mut tally = account.newest().clone();
     let (period, open) = (account.id_of(&tally), account.open_charges(&tally, clock));
     if state.level.remembers_terms() {
@@ -123,9 +126,9 @@ pub(crate) fn settle_earlier(
     account.set_newest(tally);
     Changed::new(account, book).write(state, charge.policy);
     if has_ended {
-        note_period(state, charge.policy, charge.counter, false);
+        note_period(state, charge.policy, charge.counter, Novelty::Period);
     }
-    announce(state, (charge.policy, charge.counter, period));
+    announce(state, charge.policy, charge.counter, period);
     Some(result)
 }
 
@@ -133,9 +136,9 @@ pub(crate) fn settle_earlier(
 pub(super) fn give_back(state: &mut ReplicatedState, given: &GivenBack) -> Option<()> {
     let (&GivenBack { policy, counter, end_minute, amount }, clock) = (given, state.account_clock());
     let period = load(state, policy, counter)?.0.changeable_period(end_minute, clock)?;
-    let (mut account, book) = prepared(state, (policy, counter, period), clock)?;
+    let (mut account, book) = prepared(state, policy, counter, period, clock)?;
     account.change(period, |account, tally| _ = tally.give_back(amount, account.open_charges(tally, clock)))?;
     Changed::new(account, book).write(state, policy);
-    announce(state, (policy, counter, period));
+    announce(state, policy, counter, period);
     Some(())
 }

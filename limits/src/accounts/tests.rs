@@ -2,6 +2,7 @@
 
 mod costs;
 mod events;
+mod keys;
 mod periods;
 mod reports;
 mod slips;

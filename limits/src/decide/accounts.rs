@@ -2,7 +2,8 @@
 
 use super::DecisionContext;
 use super::demand::{Admission, Demand};
-use super::opening::{Novelty, OpenAccount, Purpose};
+use super::novelty::Novelty;
+use super::opening::{AccountTarget, OpenAccount, Purpose};
 use super::writes::{FollowUp, Write, Writes};
 use crate::base::date::Date;
 use crate::log::command::{Charge, CounterId};
@@ -56,7 +57,7 @@ impl DecisionContext<'_> {
         let is_other = limit.has_periods() && (lead.is_some() || charged.is_given());
         let lead = lead.unwrap_or(charge);
         let stated = if is_other { Some(self.stated_limit(row, lead, &limit.name)?) } else { None };
-        self.open_account((row, lead), (stated.as_ref().unwrap_or(limit), id), purpose)
+        self.open_account(AccountTarget { row, charge: lead, limit: stated.as_ref().unwrap_or(limit), id }, purpose)
     }
 
     /// `at` is the position of the limit in its policy, and `earlier` what the charges before this one add to the account.
@@ -116,8 +117,8 @@ impl DecisionContext<'_> {
         } else if spends && open.account.has_name() {
             self.add_to_account(charged, &mut open.account, amount.unsigned_abs(), writes);
             if open.novelty != Novelty::None && self.level.has_statements() {
-                let is_adopted = open.novelty == Novelty::Adoption && first.is_none();
-                writes.accounts.follow_ups.push((charge.policy, id, FollowUp::NotePeriod { is_adopted }));
+                let novelty = if first.is_none() { open.novelty } else { Novelty::Period };
+                writes.accounts.follow_ups.push((charge.policy, id, FollowUp::NotePeriod(novelty)));
             }
             writes.accounts.has_new |= open.novelty.is_new_account();
             if !state.exceeded {
@@ -139,29 +140,34 @@ impl DecisionContext<'_> {
         Some(state)
     }
 
-    /// Adds an amount to the newest period, and notes whether that may reach a threshold.
+    /// Adds an amount to the newest period, and notes whether that may reach a threshold or begin its overage.
     #[inline]
     fn add_to_account(&self, charged: ChargedLimit<'_>, account: &mut Account, amount: u64, writes: &mut Writes) {
-        let (mut tally, is_reserved) = (account.newest().clone(), self.reserve.is_some());
-        let (open, thresholds) = (account.open_charges(&tally, self.account_clock()), charged.row.policy.thresholds());
+        let (open, is_reserved) =
+            (account.open_charges(account.newest(), self.account_clock()), self.reserve.is_some());
+        let thresholds = charged.row.policy.thresholds();
         let percent = if self.level.remembers_terms() {
-            tally.follow_plan(open);
+            account.follow_plan(open);
             // A reservation is not among the open charges yet, and would count as used.
-            let before = (is_reserved && !thresholds.is_empty()).then(|| tally.percent(open));
+            let before = (is_reserved && !thresholds.is_empty()).then(|| account.newest().percent(open));
             if amount > 0 || is_reserved {
-                tally.charge(amount, open);
+                account.charge(amount, open);
             }
-            before.or_else(|| (!thresholds.is_empty()).then(|| tally.percent(open)))
+            before.or_else(|| (!thresholds.is_empty()).then(|| account.newest().percent(open)))
         } else {
+            let mut tally = account.newest().clone();
             tally.legacy_rearm(tally.used(open));
             tally.charge(amount, open);
-            tally.legacy_percent(tally.used(open))
+            account.set_newest(tally);
+            account.newest().legacy_percent(account.newest().used(open))
         };
-        if percent.is_some_and(|percent| tally.due(thresholds, percent).next().is_some()) {
-            let announce = FollowUp::Announce(account.id_of(&tally));
+        let tally = account.newest();
+        if percent.is_some_and(|percent| tally.due(thresholds, percent).next().is_some())
+            || (tally.may_get_soft_overage() && tally.has_overage(open))
+        {
+            let announce = FollowUp::Announce(account.id_of(tally));
             writes.accounts.follow_ups.push((charged.charge.policy, charged.id, announce));
         }
-        account.set_newest(tally);
     }
 
     /// The account for a request that charges nothing to its policy. `None` if the client has none.

@@ -1,13 +1,14 @@
 //! What a denied request changes in accounts. Usually that is nothing, so that any node can repeat the denial without the log.
 //!
-//! It changes them if its client would otherwise be cut off without an event, be shown with a plan that no longer decides, or
-//! not be listed at all because its counter is older than the policy's accounts.
+//! It changes them if its client would otherwise be cut off without an event, be shown with keys or a plan that no longer
+//! decide, or not be listed at all because its counter is older than the policy's accounts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::DecisionContext;
 use super::accounts::{AccountDemand, ChargedLimit};
-use super::opening::{Novelty, OpenAccount, Purpose};
+use super::novelty::Novelty;
+use super::opening::{AccountTarget, OpenAccount, Purpose};
 use crate::base::key_positions::KeyPositions;
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::Decision;
@@ -38,13 +39,8 @@ struct AskedAccount<'a> {
 }
 
 impl<'a> DecisionContext<'a> {
-    /// The accounts that a denial must write, in the order of its limits. A partial request needs only one hit.
-    pub fn denied_accounts<'r>(
-        &self,
-        charges: &'r [Charge],
-        denial: &Decision,
-        is_partial: bool,
-    ) -> Vec<DeniedAccount<'r>>
+    /// The accounts that a denial must write, in the order of its limits.
+    pub fn denied_accounts<'r>(&self, charges: &'r [Charge], denial: &Decision) -> Vec<DeniedAccount<'r>>
     where
         'a: 'r,
     {
@@ -63,7 +59,7 @@ impl<'a> DecisionContext<'a> {
                 must_write = true;
                 (open.account, open.novelty)
             } else {
-                must_write = must_write || self.changes_plan(row, charge, &open);
+                must_write = must_write || self.changes_terms(row, charge, &open);
                 let Some(account) = self.without_new_period(row, charge, open) else { continue };
                 (account, Novelty::None)
             };
@@ -75,7 +71,7 @@ impl<'a> DecisionContext<'a> {
                 has_event = is_exceeded
                     && row.policy.enforcement == Enforcement::Enforce
                     && row.policy.thresholds().contains(&USED_UP)
-                    && tally.note_denial(if is_partial { 1 } else { demand.needed }, open);
+                    && tally.note_denial(demand.needed, open);
                 account.set_newest(tally);
             }
             must_write |= has_event;
@@ -98,9 +94,9 @@ impl<'a> DecisionContext<'a> {
                     continue;
                 }
                 if positions.get(id).is_none() {
-                    let of_lead = self.stated_limit(row, lead, &limit.name);
-                    let open = of_lead.and_then(|limit| self.open_account((row, lead), (&limit, id), Purpose::Ask));
-                    let Some(open) = open else { continue };
+                    let Some(of_lead) = self.stated_limit(row, lead, &limit.name) else { continue };
+                    let target = AccountTarget { row, charge: lead, limit: &of_lead, id };
+                    let Some(open) = self.open_account(target, Purpose::Ask) else { continue };
                     let demand = AccountDemand::default();
                     asked.push(AskedAccount { row, charge: lead, open, demand, is_exceeded: false });
                 }
@@ -118,7 +114,9 @@ impl<'a> DecisionContext<'a> {
     fn adopted_clients<'r>(&self, asked: &[AskedAccount<'r>]) -> BTreeSet<&'r [CounterId]> {
         let (mut adopted, mut taken) = (BTreeSet::new(), BTreeMap::<PolicyId, u64>::new());
         for accounts in asked.chunk_by(|one, other| one.charge.counters == other.charge.counters) {
-            let Some(first) = accounts.iter().find(|it| it.open.novelty == Novelty::Adoption) else { continue };
+            let Some(first) = accounts.iter().find(|it| matches!(it.open.novelty, Novelty::Adoption { .. })) else {
+                continue;
+            };
             let new = accounts.iter().map(|it| &it.open).filter(|open| open.novelty.is_new_account());
             let growth = new.map(|open| open.account.clone().store(open.book).weight().saturating_sub(open.weight));
             let (growth, taken) = (growth.sum::<u64>(), taken.entry(first.charge.policy).or_default());
@@ -130,12 +128,14 @@ impl<'a> DecisionContext<'a> {
         adopted
     }
 
-    /// Whether a request has another plan than its account shows, and storing the request's terms would change that.
-    fn changes_plan(&self, row: &PolicyRow, charge: &Charge, open: &OpenAccount<'_>) -> bool {
-        let Some(stored) = self.stored_account(row, charge, open.account.id) else { return false };
+    /// Whether a request has other keys or another plan than its account shows, and storing its terms would change that. Keys
+    /// that select the same plan today may select another one once an override ends.
+    fn changes_terms(&self, row: &PolicyRow, charge: &Charge, open: &OpenAccount<'_>) -> bool {
+        let Some(mut stored) = self.stored_account(row, charge, open.account.id) else { return false };
+        self.inherit_keys(charge.policy, &mut stored, open.book);
         let plan = open.account.newest().plan();
         let is_stored = stored.has_ended(self.account_clock()) || stored.newest().plan() == plan;
-        (!is_stored || stored.keys() != open.account.keys())
-            && self.terms_source(row).resolve(&stored, open.book).plan != plan
+        stored.keys() != open.account.keys()
+            || (!is_stored && self.terms_source(row).resolve(&stored, open.book).plan != plan)
     }
 }

@@ -5,6 +5,8 @@ mod demand;
 mod denials;
 mod expiring;
 mod hits;
+mod latest_keys;
+mod novelty;
 mod opening;
 mod outdated;
 mod recall;
@@ -21,7 +23,9 @@ use smallvec::SmallVec;
 
 use self::accounts::ChargedLimit;
 pub(crate) use self::denials::DeniedAccount;
-pub(crate) use self::opening::{Novelty, OpenAccount, Purpose};
+pub(crate) use self::novelty::Novelty;
+pub(crate) use self::opening::{AccountTarget, OpenAccount, Purpose};
+use self::shares::LeftOut;
 pub(crate) use self::terms::TermsSource;
 pub(crate) use self::variants::applied;
 pub(crate) use self::writes::{FollowUp, Writes};
@@ -35,7 +39,7 @@ use crate::log::outcome::{Decision, LimitState, Outcome, Total};
 use crate::policy::plan::Plan;
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Enforcement, Limit, PolicyId};
-use crate::tables::accounts::AccountRegister;
+use crate::tables::accounts::{AccountClock, AccountRegister};
 use crate::tables::counters::Counters;
 use crate::tables::override_table::{OverrideTable, PlanRef};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
@@ -55,6 +59,8 @@ pub(crate) fn outcome_of(decide: impl FnOnce(&mut Decision) -> Decided) -> Outco
 pub(crate) struct DecisionContext<'a> {
     pub now: ClusterTime,
     pub level: Level,
+    /// The key of the hashes that identify counters.
+    pub secret: &'a [u8; 16],
     pub date: &'a ClusterDate,
     pub table: &'a PolicyTable,
     pub overrides: &'a OverrideTable,
@@ -75,6 +81,11 @@ pub(crate) struct DecisionContext<'a> {
 }
 
 impl<'a> DecisionContext<'a> {
+    pub fn account_clock(&self) -> AccountClock<'a> {
+        let today = self.date.estimate(self.now).unwrap_or_default();
+        AccountClock { now: self.now, today, peaks: &self.register.peaks, open: &self.reservations.charges.open }
+    }
+
     /// Decides a request. Afterwards `writes` contains the changes; it is empty unless the request is admitted. Costs
     /// at most n log n for n counters in the request.
     pub fn decide(&self, revision: u64, charges: &[Charge], writes: &mut Writes) -> Outcome {
@@ -123,7 +134,7 @@ impl<'a> DecisionContext<'a> {
         *admitted = !denied;
         if denied {
             writes.clear();
-            self.restate_uncharged(charges, limits, |_| true);
+            self.restate_uncharged(charges, limits, |_, _| true);
             self.retry_after_expiry(charges, limits);
             return Ok(());
         }
@@ -157,15 +168,16 @@ impl<'a> DecisionContext<'a> {
         writes: &mut Writes,
     ) -> Decided {
         writes.drop_policies(&uncharged, true);
-        let mut full = BTreeSet::new();
-        if let Some(policy) = self.find_full(charges, writes, &mut full) {
+        let mut left_out = LeftOut::default();
+        if let Some(policy) = self.find_full(charges, writes, &mut left_out) {
             writes.clear();
             return Err(Box::new(Outcome::CountersFull(policy)));
         }
-        writes.drop_policies(&full, false);
-        uncharged.append(&mut full);
-        if !uncharged.is_empty() {
-            self.restate_uncharged(charges, limits, |policy| uncharged.contains(&policy));
+        let LeftOut { mut policies, counters } = left_out;
+        writes.drop_policies(&policies, false);
+        uncharged.append(&mut policies);
+        if !uncharged.is_empty() || !counters.is_empty() {
+            self.restate_uncharged(charges, limits, |policy, id| uncharged.contains(&policy) || counters.contains(&id));
         }
         if self.level.reports_limits_after_request() && writes.list.iter().any(|write| write.repeated) {
             self.restate_repeated(charges, limits, writes, &uncharged);
@@ -221,10 +233,15 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// Corrects the reported state of limits that were evaluated as charged, but are not charged after all.
-    fn restate_uncharged(&self, charges: &[Charge], limits: &mut [LimitState], uncharged: impl Fn(PolicyId) -> bool) {
+    fn restate_uncharged(
+        &self,
+        charges: &[Charge],
+        limits: &mut [LimitState],
+        uncharged: impl Fn(PolicyId, CounterId) -> bool,
+    ) {
         for (state, (charge, limit, id)) in limits.iter_mut().zip(self.limits(charges)) {
             step_count::add();
-            if !state.exceeded && uncharged(charge.policy) {
+            if !state.exceeded && uncharged(charge.policy, id) {
                 *state = self.state_after(charges, charge, (&limit, id), None);
             }
         }

@@ -1,17 +1,18 @@
 //! Finds the account that a request charges or adjusts, and gives it the request's period, keys and plan. Writes nothing.
 
 use super::DecisionContext;
+use super::novelty::Novelty;
 use super::terms::{AccountTerms, TermsSource};
 use crate::log::command::{Charge, CounterId};
 use crate::log::resolved::Resolved;
-use crate::log::spending::{AccountKeys, ClientValues};
+use crate::log::spending::{AccountKeys, ClientValues, Spending};
 use crate::policy::Limit;
 use crate::policy::calendar::{Bounds, Calendar};
 use crate::policy::quota_override::Overridden;
 use crate::tables::accounts::cover::PeriodPlan;
 use crate::tables::accounts::{Account, AccountClock, Book};
 use crate::tables::algorithm::CounterValue;
-use crate::tables::algorithm::calendar_window::OpenWindow;
+use crate::tables::algorithm::calendar_window::{self, OpenWindow};
 use crate::tables::policy_table::PolicyRow;
 
 /// What a request does to an account.
@@ -23,25 +24,20 @@ pub(crate) enum Purpose {
     Adjust,
 }
 
-/// What is stored of an [`OpenAccount`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Novelty {
-    /// Its newest period, with these bounds.
-    None,
-    /// Its newest period, with an estimated end that the request corrects.
-    End,
-    /// Only earlier periods.
-    Period,
-    /// Nothing.
-    Account,
-    /// Only a plain counter above 0, which it takes over.
-    Adoption,
+/// One limit of a charge, with its counter.
+#[derive(Clone, Copy)]
+pub(crate) struct AccountTarget<'row, 'a> {
+    pub row: &'row PolicyRow,
+    pub charge: &'a Charge,
+    pub limit: &'a Limit,
+    pub id: CounterId,
 }
 
-impl Novelty {
-    pub fn is_new_account(self) -> bool {
-        matches!(self, Self::Account | Self::Adoption)
-    }
+/// An account that is not stored yet.
+struct NewAccount {
+    account: Account,
+    /// The calendar that inherited keys select, if it is not the request's own.
+    other_calendar: Option<Calendar>,
 }
 
 /// An account whose newest period is the one that a request charges.
@@ -54,11 +50,6 @@ pub(crate) struct OpenAccount<'a> {
 }
 
 impl<'a> DecisionContext<'a> {
-    pub fn account_clock(&self) -> AccountClock<'a> {
-        let today = self.date.estimate(self.now).unwrap_or_default();
-        AccountClock { now: self.now, today, peaks: &self.register.peaks, open: &self.reservations.charges.open }
-    }
-
     pub fn terms_source<'r>(&self, row: &'r PolicyRow) -> TermsSource<'r>
     where
         'a: 'r,
@@ -81,12 +72,8 @@ impl<'a> DecisionContext<'a> {
 
     /// The account that a charge has for a limit, or would get. `None` if the limit counts without accounts.
     #[inline]
-    pub fn open_account<'r>(
-        &self,
-        (row, charge): (&'r PolicyRow, &Charge),
-        (limit, id): (&Limit, CounterId),
-        purpose: Purpose,
-    ) -> Option<OpenAccount<'r>> {
+    pub fn open_account<'r>(&self, target: AccountTarget<'r, '_>, purpose: Purpose) -> Option<OpenAccount<'r>> {
+        let AccountTarget { row, charge, limit, id } = target;
         let book = row.books.of_limit(&limit.name, self.now)?;
         let (stored, clock) = (self.counters.get(id, charge.policy), self.account_clock());
         let weight = stored.as_ref().map_or(0, CounterValue::weight);
@@ -95,15 +82,25 @@ impl<'a> DecisionContext<'a> {
         let Some((mut account, _)) = stored.as_ref().and_then(|value| Account::read(id, value, &row.books, clock))
         else {
             row.policy.options.accounts.as_ref()?;
-            let mut account = self.new_account((row, charge), (limit, id), book, purpose);
-            if let Some(calendar) = &limit.calendar {
-                self.begin_account(&mut account, book, (limit, calendar), present?, stored.as_ref());
+            let NewAccount { mut account, other_calendar } = self.new_account(target, book, purpose);
+            if let Some(own) = &limit.calendar {
+                let (calendar, present) = (other_calendar.as_ref(), present?);
+                let present = calendar.map_or(present, |it| it.bounds_at_offset_of(own, present.end, clock.today));
+                self.begin_account(&mut account, book, (limit, calendar.unwrap_or(own)), present, stored.as_ref());
+                if calendar.is_some() {
+                    account.mark_end_estimated();
+                }
             }
-            let novelty = if account.newest().total > 0 { Novelty::Adoption } else { Novelty::Account };
+            let adopted = stored.as_ref().filter(|_| account.newest().total > 0);
+            let end = adopted.map(|counter| calendar_window::end_seconds(calendar_window::end_of(counter)));
+            let novelty = end.map_or(Novelty::Account, |end| Novelty::Adoption { end });
             return Some(OpenAccount { account, book, novelty, weight });
         };
         let (number, end) = (account.newest().number, account.newest().end);
-        let is_merged = take_keys(&mut account, charge, purpose, clock);
+        if merges_keys(charge, purpose) {
+            self.inherit_keys(charge.policy, &mut account, book);
+        }
+        let is_merged = take_keys(&mut account, row, charge, purpose, clock);
         let terms = is_merged.then(|| self.terms_source(row).resolve(&account, book));
         if let Some(own) = &limit.calendar {
             let other = terms.as_ref().and_then(|terms| other_calendar(terms, own, &account));
@@ -124,33 +121,35 @@ impl<'a> DecisionContext<'a> {
         if !keeps_plan {
             account.set_plan(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), clock);
         }
+        self.drop_keys_without_room(charge.policy, &mut account, book);
         Some(OpenAccount { account, book, novelty, weight })
     }
 
-    /// For a report or an adjustment, it takes the keys that these lack from another account of its client.
-    fn new_account(
-        &self,
-        (row, charge): (&PolicyRow, &Charge),
-        (limit, id): (&Limit, CounterId),
-        book: &Book,
-        purpose: Purpose,
-    ) -> Account {
-        let (nobody, clock) = (ClientValues::default(), self.account_clock());
+    /// For a report or an adjustment, it takes the keys that these lack from the [latest](super::latest_keys) account of its client.
+    fn new_account(&self, target: AccountTarget<'_, '_>, book: &Book, purpose: Purpose) -> NewAccount {
+        let AccountTarget { row, charge, limit, id } = target;
+        let (nobody, clock, source) = (ClientValues::default(), self.account_clock(), self.terms_source(row));
         let client = charge.resolved.spending.as_ref().map_or(&nobody, |spending| &spending.client);
-        let (mut keys, mut plan) = (charge.terms().and_then(|terms| terms.keys.clone()), PeriodPlan::of(limit));
-        let known = || charge.counters.iter().find_map(|id| self.stored_account(row, charge, *id)?.keys().cloned());
+        let (mut keys, mut selection) = (charge.terms().and_then(|terms| terms.keys.clone()), None);
         if merges_keys(charge, purpose)
             && let Some(own) = &keys
-            && let Some(known) = known()
+            && let Some(latest) = self.latest_keys(charge.policy, book, client)
         {
-            keys = own.merged_with(&known);
-            let selection = keys.as_ref().and_then(|keys| self.terms_source(row).select(book, client, keys));
-            plan = selection.map_or(plan, |selection| PeriodPlan::of(&selection.limit));
+            keys = own.merged_with(&latest.keys);
+            selection = keys.as_ref().and_then(|keys| source.select(book, client, keys));
         }
-        let mut account = Account::new(id, (book, self.register.opened), client, plan.limit, clock);
+        let selected = selection.as_ref().map_or(limit, |selection| &selection.limit);
+        let mut account = Account::new(id, (book, self.register.opened), client, selected.limit, clock);
         account.set_keys(keys.as_ref(), clock);
-        account.set_plan(plan, clock);
-        account
+        account.set_plan(PeriodPlan::of(selected), clock);
+        if charge.terms().is_some() {
+            account.set_keys_revision(row.revision);
+            if source.tests_other_keys() {
+                account.prepay_keys();
+            }
+        }
+        let other_calendar = selected.calendar.as_ref().filter(|_| selected.calendar != limit.calendar).cloned();
+        NewAccount { account, other_calendar }
     }
 
     /// Gives a new account its first period. It takes over what the `stored` counter has counted in that.
@@ -166,7 +165,7 @@ impl<'a> DecisionContext<'a> {
         let counter = stored.filter(|value| !Account::decode(account.id, value).is_some_and(|gone| gone.is_in(book)));
         let window = OpenWindow::by_estimate(counter, (limit, calendar), present, (self.now, self.date));
         let bounds = Bounds { end: window.end().unwrap_or(present.end), ..present };
-        account.begin_first((bounds, calendar), window.counter.as_ref(), book, self.account_clock());
+        account.begin_first(bounds, calendar, window.counter.as_ref(), book, self.account_clock());
     }
 
     /// An account for a request that begins no period: it gets the request's keys, and its plan if the stored period is open.
@@ -176,7 +175,9 @@ impl<'a> DecisionContext<'a> {
             return Some(open.account);
         }
         let (mut account, clock) = (self.stored_account(row, charge, open.account.id)?, self.account_clock());
+        account.complete_client(&open.account.client_values());
         account.set_keys(open.account.keys(), clock);
+        account.set_keys_revision(open.account.keys_revision());
         if !account.has_ended(clock) {
             account.set_plan(open.account.newest().plan(), clock);
         }
@@ -191,10 +192,18 @@ fn merges_keys(charge: &Charge, purpose: Purpose) -> bool {
 
 /// Gives an account the keys of a request. Returns whether they may select another override than that of the charge.
 #[inline]
-fn take_keys(account: &mut Account, charge: &Charge, purpose: Purpose, clock: AccountClock<'_>) -> bool {
-    let Some(terms) = charge.terms() else { return false };
+fn take_keys(
+    account: &mut Account,
+    row: &PolicyRow,
+    charge: &Charge,
+    purpose: Purpose,
+    clock: AccountClock<'_>,
+) -> bool {
+    let Some(Spending { client, terms: Some(terms), .. }) = charge.resolved.spending.as_deref() else { return false };
+    account.complete_client(client);
     let Some(own) = terms.keys.as_ref().filter(|_| merges_keys(charge, purpose)) else {
         account.set_keys(terms.keys.as_ref(), clock);
+        account.set_keys_revision(row.revision);
         return false;
     };
     let merged: Option<AccountKeys> = match account.keys() {
@@ -204,6 +213,7 @@ fn take_keys(account: &mut Account, charge: &Charge, purpose: Purpose, clock: Ac
         None => return true,
     };
     account.set_keys(merged.as_ref(), clock);
+    account.set_keys_revision(row.revision);
     // The charge of an adjustment does not show an exemption.
     merged.is_some_and(|merged| merged != *own || purpose == Purpose::Adjust)
 }

@@ -13,6 +13,14 @@ use crate::tables::accounts::Account;
 use crate::tables::algorithm::{CounterLayout, CounterValue};
 use crate::tables::counters::{Label, PolicyWeight};
 
+/// What an admitted request does not charge, because a share is full.
+#[derive(Default)]
+pub(super) struct LeftOut {
+    pub policies: BTreeSet<PolicyId>,
+    /// Those of policies in which a report still charges an account.
+    pub counters: BTreeSet<CounterId>,
+}
+
 impl DecisionContext<'_> {
     /// Returns a policy whose share is too full for the new counters that it needs. A shadow policy with a full share
     /// is not charged instead, because it must not deny a request; only a report, which is never denied, is refused then,
@@ -23,7 +31,7 @@ impl DecisionContext<'_> {
         &self,
         charges: &[Charge],
         writes: &mut Writes,
-        uncharged: &mut BTreeSet<PolicyId>,
+        left_out: &mut LeftOut,
     ) -> Option<PolicyId> {
         let mut positions = KeyPositions::default();
         let mut needs: SmallVec<[CounterDemand; 2]> = SmallVec::new();
@@ -76,10 +84,10 @@ impl DecisionContext<'_> {
                 room -= needed;
                 squeezed.extend((needed < new + growth).then_some(policy));
             } else if self.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Shadow)
-                && !charges.first().is_some_and(Charge::is_report)
+                && !self.is_report(charges)
             {
-                uncharged.insert(policy);
-            } else if !self.spare_report(policy, charges, writes, uncharged) {
+                left_out.policies.insert(policy);
+            } else if !self.spare_report(policy, charges, writes, left_out) {
                 return Some(policy);
             }
         }
@@ -89,14 +97,8 @@ impl DecisionContext<'_> {
 
     /// Keeps the full share of a policy from refusing a report that charges an existing account, by leaving out what needs room.
     /// Returns false for other requests, and if an enforced policy needs a new account, whose bill would be lost in silence.
-    fn spare_report(
-        &self,
-        policy: PolicyId,
-        charges: &[Charge],
-        writes: &mut Writes,
-        uncharged: &mut BTreeSet<PolicyId>,
-    ) -> bool {
-        if !self.level.remembers_reports() || !charges.first().is_some_and(Charge::is_report) {
+    fn spare_report(&self, policy: PolicyId, charges: &[Charge], writes: &mut Writes, left_out: &mut LeftOut) -> bool {
+        if !self.level.remembers_reports() || !self.is_report(charges) {
             return false;
         }
         let writes_account =
@@ -110,16 +112,23 @@ impl DecisionContext<'_> {
             return false;
         }
         if existing.iter().all(|write| write.policy != policy) {
-            uncharged.insert(policy);
+            left_out.policies.insert(policy);
             return true;
         }
         // The report names several clients of this policy, and only some have an account.
         for write in writes.list.iter_mut().filter(|write| write.policy == policy && write.growth() > 0) {
             if !self.is_account(policy, write.id) {
                 (write.charged, write.hits) = (None, 0);
+                left_out.counters.insert(write.id);
             }
         }
         true
+    }
+
+    /// An exempt charge does not say so, and may be the first.
+    fn is_report(&self, charges: &[Charge]) -> bool {
+        let asked = if self.level.remembers_reports() { charges.len() } else { 1 };
+        charges.iter().take(asked).any(Charge::is_report)
     }
 
     fn is_account(&self, policy: PolicyId, id: CounterId) -> bool {
@@ -159,6 +168,11 @@ impl DecisionContext<'_> {
         let weight = self.counters.weights.of(policy);
         let share = self.share(weight);
         weight.own + growth > share + share / 2
+    }
+
+    /// Whether a client that a policy counts may grow by this weight, even beyond the share.
+    pub(super) fn may_grow(&self, policy: PolicyId, growth: u64) -> bool {
+        growth <= self.free_of(0).min(self.hard_room(policy)) && !self.is_far_beyond_share(policy, growth)
     }
 
     /// The weight by which the clients that a policy counts may grow. Whatever overrides and limits they get, they leave a

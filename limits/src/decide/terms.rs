@@ -5,6 +5,7 @@ use smallvec::SmallVec;
 use crate::base::level::Level;
 use crate::log::spending::{AccountKeys, ClientValues};
 use crate::policy::conditions::{KeyValue, Specificity};
+use crate::policy::long_value;
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Limit, Policy};
 use crate::tables::accounts::cover::PeriodPlan;
@@ -58,10 +59,11 @@ impl TermsSource<'_> {
         }
     }
 
-    /// The stored plan stays if the account's keys select an exemption, or if it does not know keys that overrides test.
+    /// The stored plan stays if the account's keys select an exemption, or if it does not know all that overrides test.
     pub fn resolve(&self, account: &Account, book: &Book) -> AccountTerms {
         let (client, none, newest) = (account.client_values(), AccountKeys::default(), account.newest());
-        let keys = account.keys().or_else(|| (!self.tests_other_keys()).then_some(&none));
+        let lacks_an_end = || self.has_overrides() && client.matched().any(long_value::lacks_end);
+        let keys = account.keys().or_else(|| (!self.tests_other_keys() && !lacks_an_end()).then_some(&none));
         let selection = keys.and_then(|keys| self.select(book, &client, keys));
         let mut plan = selection.as_ref().map_or(newest.plan(), |selection| PeriodPlan::of(&selection.limit));
         if book.calendar.is_none() {
@@ -70,7 +72,11 @@ impl TermsSource<'_> {
         AccountTerms { plan, selection }
     }
 
-    /// Whether an override tests a key that accounts must remember, because their client's values do not tell it.
+    fn has_overrides(&self) -> bool {
+        !self.row.policy.overrides.is_empty() || self.overrides.revision_of(self.row) > 0
+    }
+
+    /// Whether an override tests a key that accounts must remember, because their client's values do not include it.
     pub fn tests_other_keys(&self) -> bool {
         self.row.splits_counters || self.overrides.splits_counters(self.row)
     }
@@ -79,9 +85,9 @@ impl TermsSource<'_> {
     pub fn select(&self, book: &Book, client: &ClientValues, keys: &AccountKeys) -> Option<Selection> {
         let (policy, has_objects) = (&self.row.policy, self.overrides.revision_of(self.row) > 0);
         let mut overridden = Overridden::None;
-        if has_objects || !policy.overrides.is_empty() {
+        if self.has_overrides() {
             // The keys come first, because they have the whole address where the client has its network.
-            let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.iter()));
+            let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.matched()));
             let entries: SmallVec<[KeyValue; 4]> = entries.map(|(key, value)| (key.into(), value.into())).collect();
             let inline = best_inline(policy, &entries, self.level);
             let object = has_objects.then(|| self.overrides.best(self.row, &entries, None, self.level)).flatten();

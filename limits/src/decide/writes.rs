@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
+use super::novelty::Novelty;
 use crate::base::key_positions::KeyPositions;
 use crate::base::step_count;
 use crate::log::command::CounterId;
@@ -61,10 +62,10 @@ pub(crate) struct AccountWrites {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FollowUp {
-    /// This period may have reached a threshold.
+    /// This period may have reached a threshold, or its first overage under a soft plan.
     Announce(PeriodId),
     /// The newest period has begun or got another end, which statements must know.
-    NotePeriod { is_adopted: bool },
+    NotePeriod(Novelty),
     /// The account may have got another plan than its keys select.
     Refresh,
 }

@@ -5,12 +5,15 @@
 
 use std::sync::Arc;
 
+use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
 
 use crate::base::codec::{take, take_kind, take_number};
 use crate::log::command::{Batch, Charge, Command, CounterId, Part, Sequence, SessionId};
 use crate::log::resolved::Resolved;
+use crate::log::spending::{AccountKeys, ChargeTerms};
 use crate::policy::PolicyId;
+use crate::policy::calendar::Bounds;
 
 /// The number of [`Part::Commands`] among the kinds of part. It is encoded as one byte.
 pub(super) const KIND_COMMANDS: u8 = 1;
@@ -18,8 +21,11 @@ pub(super) const KIND_COMMANDS: u8 = 1;
 pub(super) const KIND_DECIDE: u8 = 0;
 /// The same for a [`Resolved`] that says nothing.
 const KIND_PLAIN: u8 = 0;
-/// The same for `None`.
+/// The same for one with [`ChargeTerms`].
+const KIND_WITH_TERMS: u8 = 4;
+/// The same for `None` and `Some`.
 const KIND_NONE: u8 = 0;
+const KIND_SOME: u8 = 1;
 /// The size of a decision with one counter. A list gets memory in advance only for as many of them as its bytes can hold.
 const DECISION_BYTES_MIN: usize = 24;
 
@@ -107,7 +113,13 @@ fn take_charge(
     Charge { policy, resolved, hits, counters, given }: &mut Charge,
 ) -> postcard::Result<()> {
     *policy = PolicyId(take_number(bytes)?);
-    *resolved = if take_kind(bytes, KIND_PLAIN) { Resolved::default() } else { take(bytes)? };
+    if take_kind(bytes, KIND_PLAIN) {
+        *resolved = Resolved::default();
+    } else if take_kind(bytes, KIND_WITH_TERMS) {
+        *bytes = read_with_terms(bytes, resolved)?;
+    } else {
+        *resolved = take(bytes)?;
+    }
     *hits = take(bytes)?;
     counters.clear();
     for _ in 0..take_number::<usize>(bytes)? {
@@ -121,6 +133,72 @@ fn take_charge(
     }
     *given = if take_kind(bytes, KIND_NONE) { None } else { take(bytes)? };
     Ok(())
+}
+
+/// Reads what the charge of an account has resolved, into the memory of the previous one. Returns the remaining bytes.
+#[inline(never)]
+fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard::Result<&'a [u8]> {
+    let bytes = &mut rest;
+    resolved.overridden = take_or_default(bytes)?;
+    resolved.overrides_revision = take_long_number(bytes)?;
+    let count: usize = take_number(bytes)?;
+    if count == resolved.periods.len() {
+        for period in &mut resolved.periods {
+            *period = take_bounds(bytes)?;
+        }
+    } else {
+        let mut periods = Vec::with_capacity(count.min(bytes.len() / 2));
+        for _ in 0..count {
+            periods.push(take_bounds(bytes)?);
+        }
+        resolved.periods = periods.into();
+    }
+    resolved.after_expiry = take_or_default(bytes)?;
+    let spending = Arc::make_mut(resolved.spending.get_or_insert_default());
+    spending.costs.clear();
+    for _ in 0..take_number::<usize>(bytes)? {
+        spending.costs.push(take_long_number(bytes)?);
+    }
+    spending.is_report = take_or_default(bytes)?;
+    spending.client = take(bytes)?;
+    let (keys, lead) = (take_keys(bytes)?, take_or_default(bytes)?);
+    spending.terms = Some(ChargeTerms { keys, lead, repeats_costs: take_or_default(bytes)? });
+    Ok(rest)
+}
+
+#[inline(always)]
+fn take_bounds(bytes: &mut &[u8]) -> postcard::Result<Bounds> {
+    Ok(Bounds { start: take_long_number(bytes)?, end: take_long_number(bytes)? })
+}
+
+/// Like [`take`]. The keys are empty unless an override tests one.
+#[inline(always)]
+pub(crate) fn take_keys(bytes: &mut &[u8]) -> postcard::Result<Option<AccountKeys>> {
+    let Some(rest) = bytes.strip_prefix(&[KIND_SOME, 0]) else { return take(bytes) };
+    *bytes = rest;
+    Ok(Some(AccountKeys::default()))
+}
+
+/// Like [`take`] for a value that usually is its default, which must be encoded as one zero: 0, `false` or `None`.
+#[inline(always)]
+pub(crate) fn take_or_default<T: Default + DeserializeOwned>(bytes: &mut &[u8]) -> postcard::Result<T> {
+    if take_kind(bytes, KIND_NONE) { Ok(T::default()) } else { take(bytes) }
+}
+
+/// Like [`take_number`] for a number that usually has several bytes, such as a date.
+#[inline(always)]
+pub(crate) fn take_long_number(bytes: &mut &[u8]) -> postcard::Result<u64> {
+    let (all, mut number) = (*bytes, 0);
+    // Nine bytes cannot overflow.
+    for at in 0..9 {
+        let Some(&byte) = all.get(at) else { break };
+        number |= u64::from(byte & 0x7f) << (7 * at);
+        if byte < 0x80 {
+            *bytes = &all[at + 1..];
+            return Ok(number);
+        }
+    }
+    take(bytes)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::base::small_vec;
+use crate::policy::long_value;
 
 /// Only a charge with costs, a report or an account has one, so that other policies pay nothing for these.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +61,11 @@ impl AccountKeys {
         self.0.is_empty()
     }
 
+    /// Their encoded size.
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
     /// These keys, and those of `older` that they lack. `None` if that is too long.
     pub(crate) fn merged_with(&self, older: &Self) -> Option<Self> {
         if self.is_empty() || self == older { Some(older.clone()) } else { Self::of(self.iter().chain(older.iter())) }
@@ -76,7 +82,13 @@ impl ClientValues {
         Self(joined(values.iter().map(AsRef::as_ref)))
     }
 
+    /// As they are counted and shown.
     pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.matched().map(long_value::counted)
+    }
+
+    /// As conditions match them: a [long value](long_value) has its end, from [`INVOICES`](crate::base::level::INVOICES) on.
+    pub(crate) fn matched(&self) -> impl Iterator<Item = &str> {
         split(&self.0)
     }
 
@@ -89,8 +101,14 @@ impl ClientValues {
 fn joined<'a>(texts: impl Iterator<Item = &'a str>) -> CompactString {
     let mut all = CompactString::default();
     for text in texts {
-        let digits = [100, 10, 1].into_iter().skip_while(|power| *power > text.len().max(1));
-        all.extend(digits.map(|power| char::from(b"0123456789"[text.len() / power % 10])));
+        let digit = |power: usize| char::from(b"0123456789"[text.len() / power % 10]);
+        if text.len() >= 100 {
+            all.push(digit(100));
+        }
+        if text.len() >= 10 {
+            all.push(digit(10));
+        }
+        all.push(digit(1));
         all.push(':');
         all.push_str(text);
     }
@@ -110,7 +128,7 @@ fn split(mut rest: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::long_value::COUNTED_BYTES_MAX;
+    use crate::policy::long_value::COUNTED_BYTES_MAX;
 
     #[test]
     fn values_of_any_content_come_back() {

@@ -1,4 +1,4 @@
-//! Tells a node whether it may repeat a denial without the log.
+//! Whether a node may repeat a denial without the log.
 
 use super::StateMachine;
 use crate::base::time::ClusterTime;
@@ -9,6 +9,6 @@ impl StateMachine {
     /// Whether this denial, which was [evaluated](Self::evaluate) at `now`, would change an account. It must then go through the log.
     pub fn denial_writes(&self, now: ClusterTime, charges: &[Charge], decision: &Decision) -> bool {
         let context = self.state.decision_context(now.max(self.state.now));
-        !decision.admitted && self.has_counters() && !context.denied_accounts(charges, decision, false).is_empty()
+        !decision.admitted && self.has_counters() && !context.denied_accounts(charges, decision).is_empty()
     }
 }

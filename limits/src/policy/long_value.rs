@@ -6,6 +6,8 @@
 
 /// The maximum size of what a long value is counted by. All other values of requests are smaller.
 pub const COUNTED_BYTES_MAX: usize = 279;
+/// The maximum size of a value that needs no stand-in.
+const PLAIN_BYTES_MAX: usize = 256;
 const PADDING: u8 = 0;
 
 /// The stand-in for a value that is counted by `counted`, and ends with `end`. `counted` must begin like the value, have at
@@ -26,6 +28,11 @@ pub(crate) fn counted(value: &str) -> &str {
     } else {
         value
     }
+}
+
+/// Whether a value is only the counted part of a long one, so that no condition on its suffix can be evaluated.
+pub(crate) fn lacks_end(value: &str) -> bool {
+    (PLAIN_BYTES_MAX + 1..=COUNTED_BYTES_MAX).contains(&value.len())
 }
 
 #[cfg(test)]

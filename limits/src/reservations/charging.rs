@@ -6,7 +6,7 @@ use super::Ledger;
 use crate::accounts::{follow_up, write_denial};
 use crate::base::key_positions::KeyPositions;
 use crate::base::time::ClusterTime;
-use crate::decide::{Decided, Purpose, applied};
+use crate::decide::{AccountTarget, Decided, Purpose, applied};
 use crate::log::command::{Charge, CounterId, Reserve};
 use crate::log::outcome::{Decision, Outcome, Total};
 use crate::policy::{Algorithm, Limit};
@@ -77,7 +77,7 @@ impl Ledger<'_> {
             let limits: Vec<_> = limits.map(|(limit, id)| (limit.into_owned(), id)).collect();
             for (limit, id) in limits {
                 let context = self.state.decision_context(self.state.now);
-                if context.open_account((row, charge), (&limit, id), Purpose::Ask).is_some() {
+                if context.open_account(AccountTarget { row, charge, limit: &limit, id }, Purpose::Ask).is_some() {
                     has_skipped = true;
                     continue;
                 }

@@ -117,8 +117,8 @@ impl Ledger<'_> {
                 }
             }
         });
-        for period in periods {
-            announce(state, period);
+        for (policy, counter, period) in periods {
+            announce(state, policy, counter, period);
         }
         if !uses_quota && self.state.level.limits_records_without_quota() && self.full(id.0, false).is_some() {
             self.state.reservations.forget(id);
@@ -141,8 +141,8 @@ impl Ledger<'_> {
             self.expire_one(id);
         }
         prepare_forgotten(self.state, &forgotten);
-        for period in forgotten.iter().filter_map(|charge| Some((charge.policy, charge.counter, charge.period()?))) {
-            announce(self.state, period);
+        for (charge, period) in forgotten.iter().filter_map(|charge| Some((charge, charge.period()?))) {
+            announce(self.state, charge.policy, charge.counter, period);
         }
     }
 

@@ -107,7 +107,7 @@ impl Ledger<'_> {
             self.put(charge, after);
         }
         if let Some(end) = window.as_ref().and_then(OpenWindow::end).filter(|_| used == 0 && added > 0) {
-            accounts::note_unnamed(self.state, charge.policy, &charge.limit, end);
+            accounts::note_unnamed(self.state, charge, end);
         }
         Some(used.saturating_add(hits).saturating_sub(charge.capacity).min(hits))
     }

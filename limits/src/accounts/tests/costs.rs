@@ -187,3 +187,14 @@ fn priority_comes_before_specificity_and_an_override_can_be_soft() {
     assert_eq!(limit(&mut world), 20);
     assert!(world.admits(&client("a", 31)) && !world.admits(&client("b", 11)));
 }
+
+#[test]
+fn client_that_a_report_leaves_out_of_a_full_shadow_policy_is_shown_uncharged() {
+    let mut world = world(Policy { enforcement: Enforcement::Shadow, ..billed(vec![monthly()]) });
+    assert!(world.admits(&report("a", 1)));
+    world.send(vec![Command::SetCountersMax(12)]);
+    let mut both = report("a", 7);
+    both.descriptors.extend(report("new", 7).descriptors);
+    let remaining: Vec<_> = world.decision(&both).limits.iter().map(|state| state.remaining).collect();
+    assert_eq!((remaining, world.open("a"), world.open("new")), (vec![992, 1000], vec![(8, 0)], vec![]));
+}

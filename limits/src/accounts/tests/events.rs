@@ -70,17 +70,52 @@ fn denial_gets_no_event_while_reservations_may_still_make_room() {
 }
 
 #[test]
-fn denial_writes_only_if_it_has_another_plan_or_an_event() {
+fn denial_writes_only_if_it_has_other_terms_or_an_event() {
     let mut policy = price_list(false);
     policy.options.accounts = Some(AccountOptions::default());
     let mut world = world(policy);
     assert!(world.admits(&pro(50_000)));
     let denied = [free(1), free(1), tokens("a", 1), pro(60_000), pro(60_000)];
-    assert_eq!(denied.map(|it| world.denial_writes(&it)), [true, false, false, true, false]);
+    assert_eq!(denied.map(|it| world.denial_writes(&it)), [true, false, true, true, false]);
     assert_eq!([(); 2].map(|()| world.advance(DAY).denial_writes(&free(2000))), [true, false]);
 
     let mut older = world_of_level_4(price_list(false));
     assert!(older.admits(&pro(50_000)) && !older.denial_writes(&free(1)));
+}
+
+#[test]
+fn denial_stores_keys_that_matter_only_once_an_override_has_ended() {
+    let mut world = world(price_list(false));
+    world.put_overrides(vec![QuotaOverride { priority: 1, ..super::terms::deal(500, Some("2027-03-31T00:00:00Z")) }]);
+    assert!(world.admits(&free(500)) && world.denial_writes(&pro(1)) && !world.denial_writes(&pro(1)));
+    assert!(world.advance(DAY).admits(&report("a", 5000)));
+    assert_eq!((world.row().plan_limit(), world.row().overage()), (100_000, 0));
+}
+
+#[test]
+fn partial_request_that_needs_one_hit_for_each_descriptor_is_cut_off_with_an_event() {
+    for (overdraft, hits) in [(Overdraft::Deny, 1), (Overdraft::Deny, 5), (Overdraft::Allow, 1), (Overdraft::Allow, 5)]
+    {
+        let mut policy = billed(vec![calendar("month", 101, Period::Month)]);
+        policy.options.overdraft = overdraft;
+        let mut world = world(policy);
+        assert!(world.admits(&client("a", 100)));
+        let mut twice = client("a", hits);
+        twice.descriptors.push(twice.descriptors[0].clone());
+        let Command::Decide { revision, charges } = world.command(&twice) else { unreachable!() };
+        let attempt = Attempt { revision, charges, partial: true, key: None, reserve: None, owner: None };
+        assert!(!world.attempt(attempt).decision.admitted);
+        assert_eq!(denials(&world), [100], "{hits} hits, {overdraft:?}");
+    }
+}
+
+#[test]
+fn top_up_after_a_downgrade_warns_of_nothing_until_it_is_used_up() {
+    let mut world = world(price_list(false));
+    assert!(world.admits(&pro(50_000)) && !world.admits(&free(1)));
+    world.grant("g", ("a", "month"), 5000);
+    assert!(world.admits(&free(1)) && world.admits(&free(4999)));
+    assert_eq!(written(&world), [(100, 50_000), (100, 55_000)]);
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::*;
 use crate::tables::algorithm::CounterLayout;
 
-const FREE: u64 = 1000;
-const PRO: u64 = 100_000;
+pub(super) const FREE: u64 = 1000;
+pub(super) const PRO: u64 = 100_000;
 
 pub(super) fn exact(key: &str, value: &str) -> KeyMatch {
     KeyMatch { key: key.to_owned(), value: ValueMatch::Exact(value.to_owned()) }
@@ -40,11 +40,11 @@ pub(super) fn deal(limit: u64, expires_at: Option<&str>) -> QuotaOverride {
 }
 
 impl World {
-    fn row(&self) -> AccountPeriod {
+    pub(super) fn row(&self) -> AccountPeriod {
         self.periods("a", PeriodSpan::Open).remove(0)
     }
 
-    fn last_ended(&self) -> AccountPeriod {
+    pub(super) fn last_ended(&self) -> AccountPeriod {
         self.periods("a", PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) }).pop().unwrap()
     }
 
@@ -54,7 +54,7 @@ impl World {
         (row.allowance() - (row.used + row.reserved).cast_signed(), row.overage())
     }
 
-    /// Tells the account its plan without charging it.
+    /// Gives the account a plan without charging it.
     fn switch_to(&mut self, plan: &str) -> &mut Self {
         self.decide(&on_plan(plan, tokens("a", 0)));
         self
@@ -67,7 +67,15 @@ impl World {
     }
 }
 
-fn keys(period: &AccountPeriod) -> Option<String> {
+/// The bytes of the only account.
+pub(super) fn extension(world: &World) -> Arc<[u8]> {
+    match world.machine.state.counters.iter().next().unwrap().1.layout {
+        CounterLayout::Account(bytes) => bytes,
+        other => panic!("{other:?}"),
+    }
+}
+
+pub(super) fn keys(period: &AccountPeriod) -> Option<String> {
     let keys = period.terms.as_ref()?.keys.as_ref()?;
     Some(keys.iter().map(|(key, value)| [key, value].join("=")).collect::<Vec<_>>().join(","))
 }
@@ -229,9 +237,49 @@ fn settlement_is_covered_by_the_plan_of_its_reservation() {
 fn many_changes_of_plan_with_open_reservations_keep_an_account_small() {
     let mut world = world(price_list(true));
     (0..100).for_each(|number| world.hold(number, &if number % 2 == 0 { pro(2000) } else { free(0) }));
-    assert!(world.machine.counters() <= 5, "{}", world.machine.counters());
+    assert_eq!(world.machine.counters(), 6, "as with one plan");
     (0..100).for_each(|number| _ = world.settle_tokens(number, if number % 2 == 0 { 1000 } else { 0 }));
     assert_eq!((world.row().used, world.left_and_overage()), (50_000, (0, 0)));
+}
+
+#[test]
+fn reservation_keeps_its_own_plan_and_place_across_many_changes_of_plan() {
+    for turns in [1, 4, 5, 16, 17, 100] {
+        for (reserved, used) in [(free(0), 90_000), (free(600), 0), (free(600), 990), (pro(0), 950)] {
+            let figures = |is_reserved: bool| {
+                let mut world = world(price_list(true));
+                let mut charged = reserved.clone();
+                charged.descriptors[0].costs = [("tokens", used)].into_iter().collect();
+                if is_reserved {
+                    world.hold(1, &reserved);
+                } else {
+                    assert!(world.admits(&charged));
+                }
+                assert!((0..turns).all(|_| world.admits(&pro(3)) && world.admits(&free(20))));
+                if is_reserved {
+                    world.settle_tokens(1, used);
+                }
+                world.row().figures()
+            };
+            let (actual, exact) = (figures(true), figures(false));
+            if (used, turns) == (0, 100) {
+                // The free plan is used up only after the 32nd change, from which the order of charges is not kept.
+                assert!((exact.limit..=FREE + 3 * turns).contains(&actual.limit));
+            } else {
+                assert_eq!(actual, exact, "{used} with {turns} turns");
+            }
+        }
+    }
+}
+
+#[test]
+fn many_open_reservations_keep_their_plans_and_their_stints_go_with_them() {
+    let mut world = world(price_list(true));
+    (0..200).for_each(|number| world.hold(number, &if number % 2 == 0 { free(0) } else { pro(0) }));
+    assert!(extension(&world).len() < 400, "{}", extension(&world).len());
+    (0..200).rev().for_each(|number| _ = world.settle_tokens(number, if number % 2 == 0 { 2000 } else { 1 }));
+    assert_eq!((world.switch_to("free").row().limit, world.row().overage()), (1100, 199_000));
+    assert!(extension(&world).len() < 120, "{}", extension(&world).len());
 }
 
 #[test]
@@ -269,6 +317,43 @@ fn correction_next_to_an_open_reservation_creates_no_overage() {
     assert!(world.admits(&pro(5000)));
     world.correct(4999).settle_tokens(1, 1000);
     assert_eq!((world.switch_to("free").row().used, world.left_and_overage()), (5999, (0, 0)));
+}
+
+#[test]
+fn correction_that_is_undone_changes_nothing_wherever_a_reservation_lies() {
+    let steps = [free(850), pro(1), free(100), pro(5000)];
+    for (reserved_at, used, settled) in (0..4).flat_map(|at| [(at, 0, 500), (at, 900, 0), (at, 5000, 2000)]) {
+        let figures = |is_corrected: bool| {
+            let mut world = world(price_list(true));
+            for (at, step) in steps.iter().enumerate() {
+                if at == reserved_at {
+                    world.hold(1, &free(500));
+                }
+                assert!(world.admits(step));
+            }
+            if is_corrected {
+                world.correct(used).correct(5951);
+            }
+            world.settle_tokens(1, settled);
+            world.switch_to("free").row().figures()
+        };
+        assert_eq!(figures(true), figures(false), "{used} with a reservation at {reserved_at}");
+    }
+}
+
+#[test]
+fn ended_period_is_soft_if_its_overage_arose_under_a_soft_plan() {
+    let mut policy = price_list(false);
+    policy.overrides[0].limits[0].soft = true;
+    policy.options.accounts = Some(AccountOptions::default());
+    let is_soft = |period: AccountPeriod| period.terms.unwrap().soft;
+    for (used_as_pro, expected) in [(PRO + 1, (2, true)), (PRO, (1, false))] {
+        let mut world = world(policy.clone());
+        assert!(world.admits(&pro(used_as_pro)) && !world.admits(&free(1)) && world.admits(&report("a", 1)));
+        assert!(!is_soft(world.row()), "an open period shows whether requests are denied");
+        assert!(world.advance(2 * DAY).admits(&free(1)));
+        assert_eq!((world.last_ended().overage(), is_soft(world.last_ended())), expected);
+    }
 }
 
 #[test]
@@ -338,10 +423,6 @@ fn edit_is_shown_at_once_and_stored_by_a_pass_that_writes_no_event() {
 #[test]
 fn charge_under_an_unchanged_plan_keeps_the_bytes_of_its_account() {
     let mut world = world(price_list(false));
-    let extension = |world: &World| match world.machine.state.counters.iter().next().unwrap().1.layout {
-        CounterLayout::Account(bytes) => bytes,
-        other => panic!("{other:?}"),
-    };
     for first in [free(1), pro(1)] {
         assert!(world.admits(&first));
         let before = extension(&world);

@@ -13,12 +13,36 @@ use crate::log::command::{Batch, Charge, Command, CounterId, Part, PolicyChange,
 use crate::log::encoded::{decode_outcomes, encode_outcomes};
 use crate::log::outcome::{Decision, LimitState, Outcome, PolicyConflict, PolicyOutcome, Total};
 use crate::log::part_outcome::{OutcomeEncoder, PartOutcome};
+use crate::log::spending::{ClientValues, Spending};
 use crate::members::DecommissionOutcome::{Intended, Last, Left, Unknown};
 use crate::policy::quota_override::Overridden;
 use crate::policy::request::GivenLimit;
 use crate::policy::staging::{SetId, StagedOutcome, StagingCommand};
 use crate::policy::{Owner, PolicyId};
 use crate::testing::{policy, policy_name};
+
+/// What the charge of an account has resolved.
+fn with_terms() -> impl Strategy<Value = Resolved> {
+    let number = || (any::<u64>(), 0..64_u32).prop_map(|(number, bits)| number >> bits);
+    let overridden = || any::<Option<u16>>().prop_map(|index| index.map_or(Overridden::None, Overridden::Inline));
+    let periods = prop::collection::vec((number(), number()).prop_map(|(start, end)| Bounds { start, end }), 0..3);
+    let keys = (0..3_usize).prop_map(|count| AccountKeys::of(vec![("plan", "pro"); count]).filter(|_| count < 2));
+    let terms = (keys, any::<Option<u32>>(), any::<bool>())
+        .prop_map(|(keys, lead, repeats_costs)| Some(ChargeTerms { keys, lead, repeats_costs }));
+    let client = "[a-z]{0,30}".prop_map(|value| ClientValues::of(&[value]));
+    let spending = (prop::collection::vec(number(), 0..3), any::<bool>(), client, terms).prop_map(
+        |(costs, is_report, client, terms)| Some(Arc::new(Spending { costs: costs.into(), is_report, client, terms })),
+    );
+    (overridden(), number(), periods, overridden(), spending).prop_map(
+        |(overridden, overrides_revision, periods, after_expiry, spending)| Resolved {
+            overridden,
+            overrides_revision,
+            periods: periods.into(),
+            after_expiry,
+            spending,
+        },
+    )
+}
 
 fn charges() -> impl Strategy<Value = Vec<Charge>> {
     let counters = prop::collection::vec(any::<[u8; 16]>().prop_map(CounterId), 0..4);
@@ -28,13 +52,14 @@ fn charges() -> impl Strategy<Value = Vec<Charge>> {
         any::<i64>(),
         counters,
         any::<Option<(u64, u64)>>(),
+        prop::option::weighted(0.3, with_terms()),
     )
-        .prop_map(|(policy, overridden, hits, counters, given)| Charge {
+        .prop_map(|(policy, overridden, hits, counters, given, with_terms)| Charge {
             policy: PolicyId(policy),
-            resolved: Resolved {
+            resolved: with_terms.unwrap_or_else(|| Resolved {
                 overridden: overridden.map_or(Overridden::None, Overridden::Inline),
                 ..Resolved::default()
-            },
+            }),
             hits,
             counters: counters.into(),
             given: given.map(|(hits, window_ns)| GivenLimit { hits, window_ns }),

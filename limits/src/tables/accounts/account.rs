@@ -49,13 +49,14 @@ impl Account {
     /// Gives a new account its first period, and the hits of the `counter` that it replaces.
     pub fn begin_first(
         &mut self,
-        (bounds, calendar): (Bounds, &Calendar),
+        bounds: Bounds,
+        calendar: &Calendar,
         counter: Option<&CounterValue>,
         book: &Book,
         clock: AccountClock<'_>,
     ) {
         let later = placing::reached_after(bounds, calendar, clock.reached());
-        self.place((after_closings(later.unwrap_or(bounds), book, clock), later.is_some()), calendar, clock);
+        self.place(after_closings(later.unwrap_or(bounds), book, clock), later.is_some(), calendar, clock);
         self.opened = clock.now.0;
         if let Some(&CounterValue { words: CounterWords([opened, used, _]), .. }) = counter.filter(|_| later.is_none())
         {
@@ -65,7 +66,7 @@ impl Account {
     }
 
     /// The account in a counter, whatever has become of its book. `None` for any other counter.
-    #[inline]
+    #[inline(always)]
     pub fn decode(id: CounterId, value: &CounterValue) -> Option<Self> {
         let CounterLayout::Account(bytes) = &value.layout else { return None };
         let [opened, total, end_word] = value.words.0;
@@ -87,21 +88,14 @@ impl Account {
             account.stored.add_terms();
         }
         if let Some(calendar) = &book.calendar {
-            if clock.peaks.has_leaps() {
-                account.follow_leaps(calendar, clock);
-            }
-            // The third word keeps the calendar's end, from which later periods are estimated.
-            let Tally { start, end, .. } = *account.newest();
-            if let Some(closing) = book.closing(start, end, clock.latest_since(account.head().set_backs)) {
-                account.stored.head_mut().newest.end = closing;
-            }
+            account.follow_date(book, calendar, clock);
         } else if book.has_faded(clock.now) && account.newest().left() == 0 && !account.has_reservations(clock) {
             return None;
         }
-        (!account.is_idle(book, books, clock)).then_some((account, book))
+        if account.is_idle(book, books, clock) { None } else { Some((account, book)) }
     }
 
-    /// Whether the sweep can tell from the words alone that it must keep an account. It visits hundreds with each log entry.
+    /// Whether the sweep knows from the words alone that it must keep an account. It visits hundreds with each log entry.
     pub fn surely_stays(
         CounterWords([first, _, end_word]): CounterWords,
         books: &Books,
@@ -132,6 +126,10 @@ impl Account {
         self.stored.head()
     }
 
+    pub fn book_number(&self) -> u64 {
+        self.head().book
+    }
+
     pub fn is_in(&self, book: &Book) -> bool {
         self.head().book == book.number
     }
@@ -146,6 +144,15 @@ impl Account {
         self.stored.set_history(&other.stored.history());
     }
 
+    /// Takes the values of a request if they are the longer ones, which have the ends of [long values](crate::long_value).
+    #[inline]
+    pub fn complete_client(&mut self, client: &ClientValues) {
+        if client.bytes() > self.head().client_bytes {
+            self.stored.head_mut().client_bytes = client.bytes();
+            self.stored.set_history(&History { client: client.clone(), ..self.stored.history() });
+        }
+    }
+
     /// The keys that choose its plan. `None` if it does not know them: they were too long, or an older release has written it.
     pub fn keys(&self) -> Option<&AccountKeys> {
         self.stored.keys()
@@ -157,6 +164,27 @@ impl Account {
             self.keep_keys_in_ended_periods(clock);
             self.stored.set_keys(keys.cloned());
         }
+    }
+
+    /// The revision of its policy when a request last gave it keys. It shows which account of a client has the latest.
+    pub fn keys_revision(&self) -> u64 {
+        self.stored.keys_revision()
+    }
+
+    #[inline]
+    pub fn set_keys_revision(&mut self, revision: u64) {
+        self.stored.set_keys_revision(revision);
+    }
+
+    /// Lets a new account pay for keys of the usual size, even if it has none yet.
+    pub fn prepay_keys(&mut self) {
+        self.stored.prepay_keys();
+    }
+
+    /// The weight that it would gain by keys that are longer than any before.
+    #[inline]
+    pub fn key_growth(&self, book: &Book) -> u64 {
+        self.stored.key_growth(book)
     }
 
     /// Sellers price a period by its keys, and a final period never changes.
@@ -182,6 +210,30 @@ impl Account {
         self.stored.set_newest(tally);
     }
 
+    /// [`Tally::follow_plan`] for the newest period.
+    #[inline]
+    pub fn follow_plan(&mut self, open: PeriodCharges<'_>) {
+        if self.newest().marks.is_new_plan(self.newest().limit) {
+            self.stored.head_mut().newest.follow_plan(open);
+        }
+    }
+
+    /// [`Tally::charge`] for the newest period. Most charges change only its total, and need no copy of it.
+    #[inline]
+    pub fn charge(&mut self, amount: u64, open: PeriodCharges<'_>) {
+        if self.newest().cover.is_none() {
+            return self.stored.set_total(self.newest().total.saturating_add(amount.into()));
+        }
+        let mut tally = self.newest().clone();
+        tally.charge(amount, open);
+        self.set_newest(tally);
+    }
+
+    /// Lets the next request with exact bounds correct the end of the newest period.
+    pub fn mark_end_estimated(&mut self) {
+        self.stored.head_mut().is_end_estimated = true;
+    }
+
     /// Gives the newest period a plan.
     #[inline]
     pub fn set_plan(&mut self, plan: PeriodPlan, clock: AccountClock<'_>) {
@@ -197,7 +249,7 @@ impl Account {
         }
     }
 
-    /// Whether the newest period has taken over what a plain counter was charged at this time. The time alone cannot tell,
+    /// Whether the newest period has taken over what a plain counter was charged at this time. The time alone does not show it,
     /// because all commands of a log entry have the same.
     pub fn has_inherited(&self, charged_at: ClusterTime) -> bool {
         self.head().is_inherited && self.opened <= charged_at.0
@@ -274,19 +326,20 @@ impl Account {
     ) {
         let Tally { start, end, .. } = *self.newest();
         if self.has_ended(clock) {
-            self.begin_next((present, is_exact), calendar, book, clock);
+            self.begin_next(present, is_exact, calendar, book, clock);
         } else if self.head().is_end_estimated
             && is_exact
             && calendar.period.ends_alike(end, present.end)
             && present.end > clock.reached()
         {
-            self.place((Bounds { start, end: present.end }, false), calendar, clock);
+            self.place(Bounds { start, end: present.end }, false, calendar, clock);
         }
     }
 
     fn begin_next(
         &mut self,
-        (present, is_exact): (Bounds, bool),
+        present: Bounds,
+        is_exact: bool,
         calendar: &Calendar,
         book: &Book,
         clock: AccountClock<'_>,
@@ -307,10 +360,10 @@ impl Account {
         let (bounds, is_estimated) =
             placing::following(Some(end), later.unwrap_or(present), (calendar.period, calendar.starts_on));
         let is_estimated = is_estimated || !is_exact || later.is_some();
-        self.place((after_closings(bounds, book, clock), is_estimated), calendar, clock);
+        self.place(after_closings(bounds, book, clock), is_estimated, calendar, clock);
     }
 
-    fn place(&mut self, (bounds, is_estimated): (Bounds, bool), calendar: &Calendar, clock: AccountClock<'_>) {
+    fn place(&mut self, bounds: Bounds, is_estimated: bool, calendar: &Calendar, clock: AccountClock<'_>) {
         let head = self.stored.head_mut();
         (head.newest.start, head.newest.end, head.is_end_estimated) = (bounds.start, bounds.end, is_estimated);
         (head.set_backs, head.ends_at) = (clock.peaks.count, clock.time_of(bounds.end));
@@ -381,9 +434,11 @@ impl Account {
         let open = self.open_charges(tally, clock);
         let has_ended = tally.number != self.newest().number || self.has_ended(clock);
         let is_legacy = !clock.has_terms() || (has_ended && tally.soft.is_none() && clock.ended_at_level_4(tally.end));
+        let has_overage =
+            || tally.used(open) > tally.granted.saturating_add_unsigned(tally.covering_limit()).max(0).unsigned_abs();
         let terms = (!is_legacy).then(|| PeriodTerms {
             plan_limit: tally.limit,
-            soft: tally.plan().soft,
+            soft: tally.plan().soft || (has_ended && tally.has_soft_overage && has_overage()),
             keys: tally.keys_at_end.as_deref().map_or_else(|| self.keys().cloned(), Clone::clone),
             used_at_grant: tally.used_at_grant,
         });

@@ -3,17 +3,16 @@
 //!
 //! A *stint* is what was charged under one plan, until a charge came under another. Each stint covers its charges as far as its
 //! plan has room after the stints before it. A reservation is settled in its own stint, so one that is cancelled leaves no
-//! trace. A stint is reduced to a sum once another follows it and none of its reservations can be settled.
+//! trace. The first stint is reduced to a sum once another follows it and none of its reservations can be settled.
+
+mod stints;
 
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
 
-use super::open_charges::{ChargeSum, PeriodCharges};
+use self::stints::{Stint, Stints};
+use super::open_charges::PeriodCharges;
 use crate::log::accounts::TOTAL_MAX;
 use crate::policy::Limit;
-
-/// Beyond this many stints the two oldest are merged. Their open reservations then count under the higher plan.
-const STINTS_MAX: usize = 8;
 
 /// An amount as it is shown.
 pub(crate) fn saturated(amount: u128) -> u64 {
@@ -50,42 +49,50 @@ impl Covered {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Stint {
-    /// Its reservations store it. The oldest stint also has those with lower numbers, which were merged into it.
-    number: u32,
-    plan: u64,
-    /// What is settled or reserved.
-    total: u128,
-}
-
-/// What a downward correction has taken away. A correction that undoes it must not change what is covered.
+/// What a downward correction has taken from stints that are no longer listed. A correction that undoes it must not change what
+/// is covered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Cut {
     covered: Covered,
     uncovered: u64,
 }
 
-/// The methods take the period's `total`. The last stint has all of it that lies nowhere else, so a charge under an unchanged
-/// plan changes nothing here.
+impl Cut {
+    /// Takes over the cut of a stint that was just reduced into `covered`.
+    fn with(self, stint: Stint, covered: Covered) -> Self {
+        let before = Covered { amount: covered.amount.saturating_add(self.covered.amount), ..self.covered };
+        let after = before.with(Stint::settled(stint.plan, stint.cut));
+        let gain = after.amount - before.amount;
+        Self {
+            covered: Covered { amount: self.covered.amount.saturating_add(gain), plan: after.plan },
+            uncovered: self.uncovered.saturating_add(saturated(stint.cut).saturating_sub(gain)),
+        }
+    }
+}
+
+/// The methods take the period's `total`. The *current* stint, which has the latest charge, has all of it that lies nowhere
+/// else. So a charge under an unchanged plan changes nothing here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cover {
     /// By the stints that are no longer listed.
     covered: Covered,
     /// By the latest downward correction.
     cut: Cut,
-    /// The oldest first.
-    earlier: Vec<Stint>,
-    last_number: u32,
-    last_plan: u64,
-    /// The part of the period's total that is not in the last stint.
-    before_last: u128,
+    /// All stints but the current one, in the order in which they count.
+    others: Vec<Stint>,
+    /// How many of the `others` precede the current stint. Usually all do.
+    current_position: usize,
+    current_number: u32,
+    current_plan: u64,
+    current_cut: u128,
+    /// The part of the period's total that is not in the current stint.
+    elsewhere: u128,
 }
 
 impl Cover {
     /// For a period in which everything was charged under this plan.
     pub fn of_plan(plan: u64) -> Self {
-        Self { last_plan: plan, ..Self::default() }
+        Self { current_plan: plan, ..Self::default() }
     }
 
     /// For a final period, which only has to show this limit.
@@ -93,19 +100,27 @@ impl Cover {
         Self { covered: Covered { amount: limit, plan: limit }, ..Self::default() }
     }
 
-    /// The number of the stint that has the latest charge.
-    pub fn last_number(&self) -> u32 {
-        self.last_number
+    pub fn current_number(&self) -> u32 {
+        self.current_number
     }
 
     fn stints(&self, total: u128) -> impl Iterator<Item = Stint> {
-        let total = total.saturating_sub(self.before_last);
-        self.earlier.iter().copied().chain([Stint { number: self.last_number, plan: self.last_plan, total }])
+        let (before, after) = self.others.split_at(self.current_position.min(self.others.len()));
+        let total = total.saturating_sub(self.elsewhere);
+        let current = Stint { number: self.current_number, plan: self.current_plan, total, cut: self.current_cut };
+        before.iter().copied().chain([current]).chain(after.iter().copied())
     }
 
-    /// Each stint with its open reservations, the oldest first.
-    fn with_reservations(&self, total: u128, open: PeriodCharges<'_>) -> SmallVec<[(Stint, ChargeSum); 2]> {
-        let mut stints: SmallVec<[_; 2]> = self.stints(total).map(|stint| (stint, open.all)).collect();
+    /// The stint at `position` becomes the current one.
+    fn set_stints(&mut self, stints: &Stints, position: usize, total: u128) {
+        let Some((current, _)) = stints.get(position) else { return };
+        (self.current_position, self.current_number, self.current_plan) = (position, current.number, current.plan);
+        (self.current_cut, self.elsewhere) = (current.cut, total.saturating_sub(current.total));
+        self.others = stints[..position].iter().chain(&stints[position + 1..]).map(|(stint, _)| *stint).collect();
+    }
+
+    fn with_reservations(&self, total: u128, open: PeriodCharges<'_>) -> Stints {
+        let mut stints: Stints = self.stints(total).map(|stint| (stint, open.all)).collect();
         if let Some(((_, of_oldest), later)) = stints.split_first_mut() {
             for (stint, own) in later {
                 *own = open.in_stint(stint.number);
@@ -132,45 +147,45 @@ impl Cover {
         covered.plan.min(covered.amount.saturating_add(granted.min(0).unsigned_abs()))
     }
 
-    /// Makes the last stint one of this plan. Must precede whatever adds to the total, except a settlement.
+    /// Makes a stint of this plan the current one. Must precede whatever adds to the total, except a settlement.
     pub fn continue_under(&mut self, plan: u64, total: u128, open: PeriodCharges<'_>) {
-        if plan == self.last_plan {
+        if plan == self.current_plan && self.current_position == self.others.len() {
             return;
         }
-        let mut stints = self.with_reservations(total, open).into_iter().peekable();
-        while let Some((stint, _)) = stints.next_if(|(_, own)| own.count == 0) {
-            self.covered = self.covered.with(stint);
-        }
-        self.earlier.clear();
-        if stints.len() >= STINTS_MAX
-            && let (Some((oldest, of_oldest)), Some((next, of_next))) = (stints.next(), stints.next())
-        {
-            let reserved = self.reduce(oldest, of_oldest);
-            let rest = if next.plan < oldest.plan { self.reduce(next, of_next) } else { next.total };
-            self.earlier.push(Stint { plan: next.plan.max(oldest.plan), total: reserved.saturating_add(rest), ..next });
-        }
-        self.earlier.extend(stints.map(|(stint, _)| stint));
-        self.last_number = self.earlier.last().map_or(0, |stint| stint.number.saturating_add(1));
-        (self.last_plan, self.before_last) = (plan, total);
+        let mut stints = self.with_reservations(total, open);
+        self.reduce_first(&mut stints, usize::MAX);
+        let position = stints::place(&mut stints, plan, self.covered);
+        self.set_stints(&stints, position, total);
     }
 
-    /// Covers what is settled of a stint under its own plan, for good. Returns the rest of its total.
-    fn reduce(&mut self, stint: Stint, open: ChargeSum) -> u128 {
-        let reserved = open.amount.min(stint.total);
-        self.covered = self.covered.with(Stint { total: stint.total - reserved, ..stint });
-        reserved
+    /// Must follow the end of a reservation, so that stints take memory only while one is open.
+    pub fn reduce(&mut self, total: u128, open: PeriodCharges<'_>) {
+        let mut stints = self.with_reservations(total, open);
+        let reduced = self.reduce_first(&mut stints, self.others.len());
+        let position = self.current_position.checked_sub(reduced).unwrap_or(self.others.len() - reduced);
+        self.set_stints(&stints, position, total);
+    }
+
+    /// Reduces the stints before the first open reservation to a sum, at most `most` of them. Returns how many.
+    fn reduce_first(&mut self, stints: &mut Stints, most: usize) -> usize {
+        let count = stints.iter().take(most).take_while(|(_, own)| own.count == 0).count();
+        for (stint, _) in stints.drain(..count) {
+            self.covered = self.covered.with(stint);
+            self.cut = self.cut.with(stint, self.covered);
+        }
+        count
     }
 
     /// Follows a settlement in the stint with this number, which changes the period's total.
     pub fn settle(&mut self, number: u32, total_before: u128, total_after: u128) {
-        if let Some(stint) = self.earlier.iter_mut().find(|stint| number <= stint.number) {
+        if let Some(stint) = self.others.iter_mut().find(|stint| stint.number == number) {
             let changed = |sum: u128| sum.saturating_add(total_after).saturating_sub(total_before);
-            (stint.total, self.before_last) = (changed(stint.total), changed(self.before_last));
+            (stint.total, self.elsewhere) = (changed(stint.total), changed(self.elsewhere));
         }
     }
 
-    /// Takes a settled amount out of the total, the latest charges first.
-    pub fn lower(&mut self, amount: u128, total: u128, open: PeriodCharges<'_>) {
+    /// Takes a settled amount out of the total, the latest charges first. Returns how much of it was in no listed stint.
+    pub fn lower(&mut self, amount: u128, total: u128, open: PeriodCharges<'_>) -> u128 {
         let (mut stints, mut rest) = (self.with_reservations(total, open), amount);
         for (stint, own) in stints.iter_mut().rev() {
             let taken = rest.min(stint.total.saturating_sub(own.amount));
@@ -180,31 +195,39 @@ impl Cover {
         if rest > 0 {
             self.covered.amount = self.covered.amount.min(saturated(total.saturating_sub(open.all.amount)));
         }
-        self.before_last = total.saturating_sub(stints.pop().map_or(0, |(last, _)| last.total));
-        self.earlier = stints.into_iter().map(|(stint, _)| stint).collect();
+        self.set_stints(&stints, self.current_position, total);
+        rest
     }
 
-    /// The same for a correction, which may be a mistake.
+    /// The same for a correction, which may be a mistake. So each stint remembers what it has lost.
     pub fn correct_downwards(&mut self, amount: u128, total: u128, open: PeriodCharges<'_>) {
-        let before = self.settled(total, open);
-        self.lower(amount, total, open);
-        let after = self.settled(total.saturating_sub(amount), open);
-        let covered = Covered { amount: before.amount.saturating_sub(after.amount), plan: before.plan };
-        self.cut = Cut { covered, uncovered: saturated(amount).saturating_sub(covered.amount) };
+        let (mut stints, before) = (self.with_reservations(total, open), self.covered);
+        let (rest, total) = (self.lower(amount, total, open), total.saturating_sub(amount));
+        for ((stint, _), lowered) in stints.iter_mut().zip(self.stints(total)) {
+            *stint = Stint { cut: stint.total.saturating_sub(lowered.total), ..lowered };
+        }
+        self.set_stints(&stints, self.current_position, total);
+        let covered = Covered { amount: before.amount - self.covered.amount, plan: before.plan };
+        self.cut = Cut { covered, uncovered: saturated(rest).saturating_sub(covered.amount) };
     }
 
-    /// Prepares for a correction that adds this amount to the total. What undoes no earlier one counts under this plan.
+    /// Prepares for a correction that adds this amount to the total. What undoes the latest one downwards returns to its place
+    /// among the open reservations, and the rest counts under this plan.
     pub fn correct_upwards(&mut self, amount: u128, plan: u64, total: u128, open: PeriodCharges<'_>) {
-        let (amount, mut total) = (saturated(amount), total);
-        let covered = self.cut.covered.amount.min(amount);
-        let uncovered = self.cut.uncovered.min(amount - covered);
+        let mut stints = self.with_reservations(total, open);
+        self.reduce_first(&mut stints, usize::MAX);
+        let covered = self.cut.covered.amount.min(saturated(amount));
+        let uncovered = self.cut.uncovered.min(saturated(amount) - covered);
         self.cut.covered.amount -= covered;
         self.cut.uncovered -= uncovered;
-        for (part, plan) in [(covered, self.cut.covered.plan), (uncovered, 0), (amount - covered - uncovered, plan)] {
-            if part > 0 {
-                self.continue_under(plan, total, open);
-                total = total.saturating_add(part.into());
-            }
+        self.covered = self.covered.with(Stint::settled(self.cut.covered.plan, covered.into()));
+        let mut rest = amount - u128::from(covered + uncovered);
+        for (stint, _) in &mut stints {
+            let restored = stint.cut.min(rest);
+            (stint.total, stint.cut) = (stint.total.saturating_add(restored), stint.cut - restored);
+            rest -= restored;
         }
+        let position = stints::place(&mut stints, plan, self.covered);
+        self.set_stints(&stints, position, total.saturating_add(amount - rest));
     }
 }

@@ -81,7 +81,7 @@ pub(crate) struct PeriodCharges<'a> {
 }
 
 impl PeriodCharges<'_> {
-    /// Those that were made in the stint with this number, which must be above 0.
+    /// Those that were made in the stint with this number. None for 0.
     pub fn in_stint(&self, number: u32) -> ChargeSum {
         self.open.stints.get(&(self.key, number)).copied().unwrap_or_default()
     }

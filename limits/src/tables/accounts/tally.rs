@@ -25,6 +25,8 @@ pub(crate) struct Tally {
     pub limit: u64,
     /// Whether its plan is soft. `None` until it gets a plan at [`INVOICES`](crate::base::level::INVOICES).
     pub soft: Option<bool>,
+    /// Whether it has had overage under a soft plan. Sellers bill that, also if the client has left that plan since.
+    pub has_soft_overage: bool,
     pub granted: i64,
     /// What is used or reserved. The reservations say which part is theirs, so nothing is written when one of them ends.
     /// It never saturates, or a refund would take what others have used.
@@ -83,7 +85,7 @@ impl Tally {
 
     /// The [stint](super::cover) of its latest charge.
     pub fn stint(&self) -> u32 {
-        self.cover.as_ref().map_or(0, |cover| cover.last_number())
+        self.cover.as_ref().map_or(0, |cover| cover.current_number())
     }
 
     pub fn set_plan(&mut self, plan: PeriodPlan, open: PeriodCharges<'_>) {
@@ -113,6 +115,13 @@ impl Tally {
             cover.settle(stint, self.total, total);
         }
         self.total = total;
+    }
+
+    /// Frees the stints that no open reservation needs any more. It changes no figure.
+    pub fn reduce_stints(&mut self, open: PeriodCharges<'_>) {
+        if let Some(cover) = &mut self.cover {
+            cover.reduce(self.total, open);
+        }
     }
 
     /// Undoes a charge, as far as it is still used. Returns how much that is. It arms no threshold.
@@ -159,9 +168,28 @@ impl Tally {
             if self.end == 0 {
                 self.used_at_grant = self.used(open);
             }
-            self.marks.arm(self.percent(open));
+            let percent = self.percent(open);
+            self.marks.arm(percent);
+            // A client that has just paid gets no warning, unless it still has nothing left.
+            let mark = self.marks.under_mut(self.limit);
+            mark.percent = mark.percent.max(percent.min(USED_UP - 1));
         }
         true
+    }
+
+    /// Whether [`Self::note_soft_overage`] may change it.
+    #[inline]
+    pub fn may_get_soft_overage(&self) -> bool {
+        self.soft == Some(true) && !self.has_soft_overage && self.end > 0
+    }
+
+    /// Whether it has overage even if all reservations are cancelled.
+    pub fn has_overage(&self, open: PeriodCharges<'_>) -> bool {
+        self.used(open) > self.base(open).max(0).unsigned_abs()
+    }
+
+    pub fn note_soft_overage(&mut self, open: PeriodCharges<'_>) {
+        self.has_soft_overage |= self.may_get_soft_overage() && self.has_overage(open);
     }
 
     /// Keeps only what the row of a final period shows.

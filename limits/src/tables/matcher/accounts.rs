@@ -1,5 +1,6 @@
 //! What matching adds for accounts: the keys that they remember, and the lead of the charges that share them.
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,15 +13,36 @@ use crate::log::outcome::{Decision, Total};
 use crate::log::resolved::Resolved;
 use crate::log::spending::{AccountKeys, ChargeTerms, ClientValues, Spending};
 use crate::policy::PolicyName;
-use crate::policy::conditions::{KeyValue, Specificity};
+use crate::policy::conditions::{KeyValue, Specificity, value_of};
+use crate::policy::long_value::{self, COUNTED_BYTES_MAX};
 use crate::policy::quota_override::Overridden;
 use crate::policy::request::{Descriptor, Request};
 
 impl IndexedPolicy {
+    /// The name for the accounts of a client with these counted values. A long value keeps its end, which overrides may test.
+    #[inline]
+    pub(super) fn client(&self, entries: &[KeyValue], counted: &[Cow<'_, str>], rules: &Rules) -> ClientValues {
+        if self.policy.options.accounts.is_none() {
+            return ClientValues::default();
+        }
+        let is_long = |value: &str| value.len() > COUNTED_BYTES_MAX;
+        if !rules.level.remembers_terms() || !entries.iter().any(|(_, value)| is_long(value)) {
+            return ClientValues::of(counted);
+        }
+        let values = self.policy.count_by.iter().zip(counted).map(|(key, counted)| {
+            let is_stand_in = |whole: &&str| is_long(whole) && long_value::counted(whole) == counted;
+            value_of(entries, key).filter(is_stand_in).unwrap_or(counted)
+        });
+        ClientValues::of(&values.collect::<Vec<_>>())
+    }
+
     /// The terms of a charge that shares its accounts with no other.
     pub(super) fn terms(&self, entries: &[KeyValue], rules: &Rules) -> Option<ChargeTerms> {
         let inline = self.account_keys.as_ref().filter(|_| rules.level.remembers_terms())?;
         let row = (!rules.overrides.is_empty()).then(|| rules.table.row(self.id)).flatten();
+        if inline.is_empty() && row.is_none() {
+            return Some(ChargeTerms { keys: Some(AccountKeys::default()), ..ChargeTerms::default() });
+        }
         let tested = entries.iter().map(|(key, value)| (key.as_str(), value.as_str())).filter(|(key, _)| {
             !self.policy.counts_each_value(key)
                 && (inline.contains(*key) || row.is_some_and(|row| rules.overrides.tests(row, key)))

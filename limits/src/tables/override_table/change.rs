@@ -190,6 +190,12 @@ impl OverrideTable {
         }
     }
 
+    /// The overrides that [`Self::expire`] has yet to mark at this date, the earliest first.
+    pub(crate) fn due(&self, date: Option<Date>) -> impl Iterator<Item = QuotaOverride> {
+        let until = self.expiring_until.max(date);
+        self.expiries.iter().take_while(move |(at, _)| Some(*at) <= until).filter_map(|(_, id)| self.definition(*id))
+    }
+
     /// Ends the effect of all overrides whose expiry the date has reached, for good.
     pub(crate) fn expire(&mut self, moment: Moment<'_>) {
         let until = self.expiring_until.max(moment.date);

@@ -1,0 +1,59 @@
+//! Finds the keys that a client has sent last. They may be in another of its accounts: one of a limit that was renamed, or one
+//! that was in use while this account's limit was retired.
+
+use std::borrow::Cow;
+
+use super::DecisionContext;
+use crate::log::spending::{AccountKeys, ClientValues};
+use crate::policy::PolicyId;
+use crate::tables::accounts::{Account, Book};
+use crate::tables::identity::CounterIdentity;
+use crate::tables::policy_table::PolicyRow;
+
+pub(super) struct LatestKeys {
+    pub keys: AccountKeys,
+    /// See [`Account::keys_revision`].
+    pub revision: u64,
+}
+
+impl DecisionContext<'_> {
+    /// Gives an account the keys of its client's latest other account, if those are newer. Returns whether they are.
+    pub fn inherit_keys(&self, policy: PolicyId, account: &mut Account, book: &Book) -> bool {
+        // The accounts of present limits get their keys together, so they can differ only after an edit of the policy.
+        let may_be_stale =
+            |row: &&PolicyRow| account.keys_revision() < row.revision && row.books.all().nth(1).is_some();
+        let row = self.table.row(policy).filter(may_be_stale).filter(|_| !book.is_retired());
+        let latest = row.and_then(|_| self.latest_keys(policy, book, &account.client_values()));
+        let Some(latest) = latest.filter(|latest| latest.revision > account.keys_revision()) else { return false };
+        account.set_keys(Some(&latest.keys), self.account_clock());
+        account.set_keys_revision(latest.revision);
+        self.drop_keys_without_room(policy, account, book);
+        true
+    }
+
+    /// No share refuses a client that has an account, so longer keys would otherwise be a way to fill the memory.
+    #[inline]
+    pub(super) fn drop_keys_without_room(&self, policy: PolicyId, account: &mut Account, book: &Book) {
+        let growth = account.key_growth(book);
+        if growth > 0 && !self.may_grow(policy, growth) {
+            account.set_keys(None, self.account_clock());
+        }
+    }
+
+    /// Those of the account that got keys last, among the client's accounts in other books. `None` if that does not know them.
+    /// An account that is counted by further keys is not found, because there may be many.
+    pub(super) fn latest_keys(&self, policy: PolicyId, book: &Book, client: &ClientValues) -> Option<LatestKeys> {
+        let (row, clock) = (self.table.row(policy).filter(|_| self.level.remembers_terms())?, self.account_clock());
+        let value_of =
+            |key: &String| client.iter().nth(book.keys.iter().position(|own| own == key)?).map(Cow::Borrowed);
+        let accounts = row.books.kept(self.now).filter(|other| other.number != book.number).filter_map(|other| {
+            let values: Vec<_> = other.keys.iter().map(value_of).collect::<Option<_>>()?;
+            let id = CounterIdentity::of_book(self.secret, &row.policy.name, other).with(&values);
+            Account::read(id, &self.counters.get(id, policy)?, &row.books, clock).map(|(account, _)| account)
+        });
+        let latest = accounts.max_by_key(|account| (account.keys_revision(), account.keys().is_some()))?;
+        // A key that has joined `countBy` would hide the client's own value.
+        let keys = AccountKeys::of(latest.keys()?.iter().filter(|(key, _)| !row.policy.counts_each_value(key)))?;
+        Some(LatestKeys { keys, revision: latest.keys_revision() })
+    }
+}
