@@ -1,11 +1,14 @@
 //! Tests every kind of damage. The machine's tests cover round trips.
 
+use std::sync::Arc;
+
 use proptest::prelude::*;
 
 use super::*;
 use crate::base::level::{EXACT_COMBINATIONS, INVOICES, SLIDING_BINS};
-use crate::machine::StateMachine;
-use crate::policy::Policy;
+use crate::log::command::CounterId;
+use crate::policy::{Algorithm, Policy, PolicyId};
+use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords};
 use crate::testing::{SECOND, World, client, limit, policy};
 
 /// A state in version 2 with counters in bins, with and without older ones, and a counter of two windows.
