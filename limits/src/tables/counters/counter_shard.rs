@@ -83,14 +83,16 @@ impl Counter {
         self.words
     }
 
-    /// Changes the words of a counter without an extension that has this policy, kind and label. Returns whether it is one.
+    /// Changes the words of an account, or of a counter without an extension, that has this policy, kind and label. Returns whether
+    /// it is one.
     #[inline]
     pub fn set_words(
         &mut self,
         expected: (PolicyId, CounterKind, Label),
         &CounterWords([a, b, c]): &CounterWords,
     ) -> bool {
-        let is_expected = (self.policy(), self.kind, self.label) == expected && !self.has_older();
+        let is_expected = (self.policy(), self.kind, self.label) == expected
+            && (!self.has_older() || self.kind == CounterKind::Account);
         if is_expected {
             self.words = CounterWords([a, b, c]);
         }
@@ -201,6 +203,11 @@ impl CounterShard {
     pub fn value(&self, counter: &Counter) -> CounterValue {
         let older = if counter.has_older() { self.older.get(counter.id) } else { None };
         counter.with_older(older.map(|older| Arc::clone(&older.bins)))
+    }
+
+    /// Whether a counter has these very bytes as its extension, and not a copy.
+    pub fn shares_extension(&self, id: CounterId, bytes: &Arc<[u8]>) -> bool {
+        self.older.get(id).is_some_and(|older| Arc::ptr_eq(&older.bins, bytes))
     }
 
     /// Reads the count of references of a counter's extension, and the next line of the cache.

@@ -131,9 +131,12 @@ impl Counters {
         (algorithm, label): (Algorithm, Label),
         value: &CounterValue,
     ) -> bool {
-        let kind = match value.layout {
+        let kind = match &value.layout {
             CounterLayout::Words => CounterKind::Words(algorithm),
             CounterLayout::Bins(None) => CounterKind::Bins,
+            CounterLayout::Account(bytes) if self.shards[shard_of(id)].shares_extension(id, bytes) => {
+                CounterKind::Account
+            }
             _ => return false,
         };
         self.set_words(id, (policy, kind, label), &value.words)
@@ -201,19 +204,24 @@ impl Counters {
         for _ in 0..SHARDS {
             let shard = shard_of(self.cursor);
             let current = &*self.shards[shard];
-            let next = current.counters.from(self.cursor).find(|counter| {
-                if steps == 0 {
-                    return true;
+            // With few counters most shards are empty, and each batch passes sixteen.
+            if current.counters.is_empty() {
+                self.cursor = start_of(shard + 1);
+            } else {
+                let next = current.counters.from(self.cursor).find(|counter| {
+                    if steps == 0 {
+                        return true;
+                    }
+                    steps -= 1;
+                    if has_expired(current, counter) {
+                        dropped.push((counter.id, counter.policy()));
+                    }
+                    false
+                });
+                self.cursor = next.map_or_else(|| start_of(shard + 1), |counter| counter.id);
+                if !dropped.is_empty() {
+                    dropped.drain(..).for_each(|(id, policy)| self.remove(id, policy));
                 }
-                steps -= 1;
-                if has_expired(current, counter) {
-                    dropped.push((counter.id, counter.policy()));
-                }
-                false
-            });
-            self.cursor = next.map_or_else(|| start_of(shard + 1), |counter| counter.id);
-            for (id, policy) in dropped.drain(..) {
-                self.remove(id, policy);
             }
             if shard_of(self.cursor) != shard {
                 self.shards[shard].shrink();

@@ -134,6 +134,10 @@ impl<T: Record> SortedTable<T> {
         removed
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
     /// Whether most of the table is free. It is not resized when it loses a record: while a sweep drops records in their
     /// order, those that are left would crowd at its end.
     pub fn is_sparse(&self) -> bool {
