@@ -62,6 +62,7 @@ impl StateMachine {
     fn apply_to_reservations(&mut self, node: u64, command: &ReservationCommand) -> Outcome {
         let mut ledger = self.ledger();
         Outcome::Reservation(match *command {
+            ReservationCommand::Attempt(ref report) if ledger.is_report(report) => return ledger.report(node, report),
             ReservationCommand::Attempt(ref attempt) => return ledger.attempt(node, attempt),
             ReservationCommand::Report(_) if !ledger.state.level.remembers_reports() => ReservationOutcome::NotYet,
             ReservationCommand::Report(ref report) => return ledger.report(node, report),

@@ -9,6 +9,18 @@ use crate::tables::algorithm::CounterLayout;
 use crate::tables::report_ids::Remembered;
 
 impl Ledger<'_> {
+    /// Whether an attempt must be applied as a report. A node that has yet to learn of the feature level sends reports so.
+    #[inline]
+    pub fn is_report(&self, Attempt { charges, partial, key, reserve, .. }: &Attempt) -> bool {
+        let Some(key) = key.filter(|_| self.state.level.remembers_reports() && reserve.is_none() && !partial) else {
+            return false;
+        };
+        // Once no policy counts it, only its id shows what it is.
+        charges.iter().any(Charge::is_report)
+            || (charges.iter().all(|charge| charge.counters.is_empty())
+                && self.state.report_ids.find(key, self.state.now) == Some(Remembered::SameReport))
+    }
+
     pub fn report(&mut self, node: u64, report: &Attempt) -> Outcome {
         let Attempt { revision, charges, key: Some(key), .. } = report else { return self.attempt(node, report) };
         if let Some(outcome) = self.repeat_report(*key, *revision, charges) {

@@ -139,7 +139,7 @@ struct Room {
 
 /// Empty below [`INVOICES`](crate::base::level::INVOICES). Clones share the ids that neither of them changes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct ReportIds {
+pub(crate) struct ReportIds<const YOUNG_MAX: u64 = YOUNG_IDS_MAX> {
     /// By the hash of the domain, which is also the second part of the next two.
     domains: BTreeMap<u64, DomainIds>,
     by_count: BTreeSet<(u64, u64)>,
@@ -156,7 +156,7 @@ struct StoredDomainIds {
     ids: SortedSet<ReportId>,
 }
 
-impl ReportIds {
+impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.domains.is_empty()
@@ -215,7 +215,7 @@ impl ReportIds {
         let others = self.count - self.of_domain(domain).map_or(0, DomainIds::count);
         let usual = free_counters.saturating_sub(others / IDS_PER_COUNTER);
         let is_largest = self.by_count.last().is_some_and(|(_, largest)| *largest == domain);
-        Room { usual, with_young: if is_largest { usual.max(YOUNG_IDS_MAX.saturating_sub(others)) } else { u64::MAX } }
+        Room { usual, with_young: if is_largest { usual.max(YOUNG_MAX.saturating_sub(others)) } else { u64::MAX } }
     }
 
     /// Changes the ids of a domain, and the indexes with them.
@@ -268,5 +268,34 @@ impl ReportIds {
             });
         }
         Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(domain: u64, number: u64) -> RequestKey {
+        RequestKey { id: u128::from(domain) << 64 | u128::from(number), fingerprint: 7 }
+    }
+
+    #[test]
+    fn at_the_clusters_cap_the_largest_domain_loses_its_oldest_young_ids() {
+        let (mut ids, at) = (ReportIds::<10>::default(), |second: u64| ClusterTime(second * SECOND_NS));
+        (0..3).for_each(|number| ids.insert(key(1, number), at(1), 0));
+        for number in 0..20 {
+            ids.insert(key(2, number), at(2 + number), 0);
+            assert!(ids.count <= 10, "{} ids after number {number}", ids.count);
+        }
+        let known = |ids: &ReportIds<10>, domain| -> Vec<u64> {
+            (0..20).filter(|number| ids.find(key(domain, *number), at(21)).is_some()).collect()
+        };
+        assert_eq!((known(&ids, 1), known(&ids, 2)), (vec![0, 1, 2], (13..20).collect()));
+        assert_eq!([1, 2].map(|domain| ids.of_domain(domain).unwrap().horizon_seconds(at(21))), [KEPT_SECONDS, 7]);
+
+        ids.insert(key(1, 3), at(21), 0);
+        ids.sweep(at(21), 0);
+        assert_eq!((known(&ids, 1), known(&ids, 2)), (vec![0, 1, 2, 3], (14..20).collect()));
+        assert_eq!(ReportIds::from_stored(ids.to_stored()), Ok(ids));
     }
 }

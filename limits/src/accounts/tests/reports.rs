@@ -5,11 +5,19 @@ use super::*;
 
 impl World {
     fn report_with_id(&mut self, id: &str, request: &Request) -> ReservationOutcome {
+        self.reservation(ReservationCommand::Report(self.keyed(id, request)))
+    }
+
+    /// As a node sends it that has not learnt of level 5.
+    fn report_as_attempt(&mut self, id: &str, request: &Request) -> ReservationOutcome {
+        self.reservation(ReservationCommand::Attempt(self.keyed(id, request)))
+    }
+
+    fn keyed(&self, id: &str, request: &Request) -> Box<Attempt> {
         let Command::Decide { revision, charges } = self.command(request) else { unreachable!() };
         let key =
             Some(self.machine.rules().request_key("shop", &request.domain, id, format!("{request:?}").as_bytes()));
-        let report = Attempt { revision, charges, partial: false, key, reserve: None, owner: None };
-        self.reservation(ReservationCommand::Report(Box::new(report)))
+        Box::new(Attempt { revision, charges, partial: false, key, reserve: None, owner: None })
     }
 
     /// Whether a report of 1 token is charged.
@@ -47,6 +55,33 @@ fn report_counts_once_for_a_day_and_its_repeat_has_the_present_figures() {
     assert_eq!(world.advance(SECOND).machine.report_ids(), []);
     world.report_with_id("r", &report("a", 100));
     assert_eq!(world.open("a"), [(205, 0)]);
+}
+
+#[test]
+fn report_counts_once_whichever_command_a_node_chooses() {
+    let commands = [World::report_with_id, World::report_as_attempt];
+    for (first, retry) in commands.into_iter().flat_map(|first| commands.map(|retry| (first, retry))) {
+        let mut world = world(billed(vec![monthly()]));
+        first(&mut world, "r", &report("a", 100));
+        for seconds in [1, 180] {
+            let outcome = retry(world.advance(seconds * SECOND), "r", &report("a", 100));
+            assert!(matches!(outcome, ReservationOutcome::AlreadyReported(_)), "{outcome:?}");
+        }
+        assert_eq!(world.open("a"), [(100, 0)]);
+        world.change(PolicyChange::Delete(Owner::Api, vec![policy_name("p")]));
+        assert!(matches!(retry(&mut world, "r", &report("a", 100)), ReservationOutcome::AlreadyReported(_)));
+    }
+}
+
+#[test]
+fn report_from_before_the_raise_counts_once_for_its_minute() {
+    for retry in [World::report_with_id, World::report_as_attempt] {
+        let mut world = world_of_level_4(billed(vec![monthly()]));
+        world.report_as_attempt("r", &report("a", 100));
+        world.raise(LATEST);
+        assert!(matches!(retry(world.pass(59 * SECOND), "r", &report("a", 100)), ReservationOutcome::Repeated(_)));
+        assert_eq!(world.open("a"), [(100, 0)]);
+    }
 }
 
 #[test]
