@@ -144,6 +144,7 @@ impl ReplicatedState {
             reserve,
             place,
             forgoes_overdraft: false,
+            secret: &self.settings.secret,
             counters_max,
         }
     }

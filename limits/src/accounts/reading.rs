@@ -7,7 +7,7 @@ pub use super::lookup::AccountPosition;
 use super::lookup::{distinct, ids_by_book, keys_of, visit};
 use super::statement::{Completeness, Pending, Statement};
 use super::trail::adjustments_of;
-use super::{TermsSource, load, running_period};
+use super::{TermsSource, load, running_period, with_latest_keys};
 use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
@@ -85,7 +85,8 @@ impl AccountPage {
     pub(crate) fn starting_at(state: &ReplicatedState, name: &PolicyName, from: AccountPosition) -> Option<Self> {
         let found @ (policy, _) = state.table.find_accounts(name, state.now)?;
         let (listed, next) = visit(state, policy, CounterKind::Account, from);
-        let accounts = listed.into_iter().map(|(shard, counter)| (counter.id, shard.value(counter))).collect();
+        let values = listed.into_iter().map(|(shard, counter)| (counter.id, shard.value(counter)));
+        let accounts = values.map(|(id, value)| (id, with_latest_keys(state, policy, id, value))).collect();
         Some(Self { next, accounts, ..Self::empty(state, found) })
     }
 
@@ -96,7 +97,8 @@ impl AccountPage {
         for (book, ids) in ids_by_book(state, row, client) {
             if let Some((account, book)) = ids.into_iter().find_map(|id| load(state, policy, id)) {
                 let (id, client) = (account.id, account.client(book));
-                page.accounts.extend(state.counters.get(id, policy).map(|value| (id, value)));
+                let value = state.counters.get(id, policy);
+                page.accounts.extend(value.map(|value| (id, with_latest_keys(state, policy, id, value))));
                 let latest = adjustments_of(state, policy, &account).take(ADJUSTMENTS_MAX);
                 page.adjustments.extend(latest.map(|it| Adjustment { client: Some(Arc::clone(&client)), ..it }));
             } else if state.level.has_statements() && book.opens_accounts() {
@@ -163,9 +165,12 @@ impl AccountPage {
             let mut periods = self.periods(PeriodSpan::Ended { after, by: Date::from_seconds(ended.last) });
             periods.any(|(_, period)| !period.is_final && name.is_none_or(|name| name == &*period.name))
         } else {
-            statement.calendar_books().any(|book| self.unsettled.has_any(policy, book, ended))
+            let first_unsettled = |book| self.statements.first_unsettled(&self.unsettled, policy, book, ended);
+            statement.calendar_books().any(|book| first_unsettled(book).is_some())
         };
-        let pending = [(Pending::NotEnded, by.seconds() > clock.reached()), (Pending::NotFinal, is_unsettled)];
+        let is_unknown = statement.calendar_books().any(|book| self.statements.lacks_earlier_periods(policy, book));
+        let pending =
+            [(Pending::NotEnded, by.seconds() > clock.reached()), (Pending::NotFinal, is_unsettled || is_unknown)];
         Some(Completeness {
             pending: pending.into_iter().filter_map(|(reason, applies)| applies.then_some(reason)).collect(),
             lost: statement.lost(&self.statements, &self.overrides, clock),

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{Changed, load, terms_source};
+use super::{Changed, inherit_keys, load, terms_source};
 use crate::log::command::CounterId;
 use crate::log::overrides::OverrideChange;
 use crate::policy::quota_override::QuotaOverride;
@@ -26,20 +26,34 @@ pub(crate) fn note_overrides(state: &mut ReplicatedState, change: &OverrideChang
         if old.as_ref() == new {
             continue;
         }
-        for definition in old.iter().chain(new) {
-            let found = state.table.find(&definition.policy_name());
-            let Some((policy, row)) = found.filter(|(_, row)| !row.books.is_empty()) else { continue };
-            let Some(ids) = accounts_of(state, row, definition).filter(|_| !is_large) else {
-                return state.terms_pass.start();
-            };
-            if !row.splits_counters && state.overrides.splits_counters(row) {
-                state.terms_pass.doubt(policy);
-            }
-            for id in ids {
-                state.terms_pass.enqueue(policy, id);
-            }
+        if !old.iter().chain(new).all(|definition| enqueue_accounts(state, definition, is_large)) {
+            return state.terms_pass.start();
         }
     }
+}
+
+/// The same for the overrides that are about to expire.
+pub(crate) fn note_expiries(state: &mut ReplicatedState) {
+    let date = state.date.at(state.now);
+    let due: Vec<_> = state.overrides.due(date).take(QUEUED_OVERRIDES_MAX + 1).collect();
+    // Those beyond the bound lose their effect now too, and may be of any policy.
+    if due.len() > QUEUED_OVERRIDES_MAX || !due.iter().all(|definition| enqueue_accounts(state, definition, false)) {
+        state.terms_pass.start();
+    }
+}
+
+/// Queues the accounts that an override can match. Returns false if only the pass can find them.
+fn enqueue_accounts(state: &mut ReplicatedState, definition: &QuotaOverride, is_of_large_change: bool) -> bool {
+    let found = state.table.find(&definition.policy_name());
+    let Some((policy, row)) = found.filter(|(_, row)| !row.books.is_empty()) else { return true };
+    let Some(ids) = accounts_of(state, row, definition).filter(|_| !is_of_large_change) else { return false };
+    if !row.splits_counters && state.overrides.splits_counters(row) {
+        state.terms_pass.doubt(policy);
+    }
+    for id in ids {
+        state.terms_pass.enqueue(policy, id);
+    }
+    true
 }
 
 /// The ids of the accounts of the only client that an override can match. `None` if it can match several.
@@ -85,8 +99,9 @@ fn refresh_next(state: &mut ReplicatedState) {
 fn refresh(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) -> Option<()> {
     let (mut account, book) = load(state, policy, id)?;
     let before = account.newest().clone();
+    let has_new_keys = inherit_keys(state, policy, &mut account, book);
     terms_source(state, policy)?.update(&mut account, book, state.account_clock());
-    let changed = (*account.newest() != before).then(|| Changed::new(account, book))?;
+    let changed = (has_new_keys || *account.newest() != before).then(|| Changed::new(account, book))?;
     changed.write(state, policy);
     Some(())
 }

@@ -1,23 +1,25 @@
-//! Says whether a list of ended periods is complete, and tells the [`Statements`] what happens to single accounts.
+//! Says whether a list of ended periods is complete, and records in the [`Statements`] what happens to single accounts.
 
 use std::sync::Arc;
 
 use super::load;
 use crate::base::date::Date;
+use crate::decide::Novelty;
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{AccountClock, Book, EndRange};
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyRow;
-use crate::tables::statements::{Losses, Statements};
+use crate::tables::reservation_table::ReservedCharge;
+use crate::tables::statements::{CalendarEnds, Losses, Statements, SurveyJob, SurveyKey, may_end_in};
 
 /// Why a list can still change. Waiting ends that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pending {
     /// The cluster's date has not reached the end of the span.
     NotEnded,
-    /// A period in it has a reservation that can be settled.
+    /// A period in it has a reservation that can be settled, or the accounts are being checked after an upgrade.
     NotFinal,
 }
 
@@ -32,7 +34,7 @@ pub enum Lost {
     Restored,
     /// The date went back by more than a day.
     DateSetBack,
-    /// Counters from before `accounts` have not got their client's name.
+    /// Something was counted without `accounts`, and has not got its client's name.
     Unnamed,
 }
 
@@ -68,23 +70,56 @@ impl Statement<'_> {
     }
 
     pub fn lost(&self, statements: &Statements, overrides: &OverrideTable, clock: AccountClock<'_>) -> Vec<Lost> {
-        let (ends, losses) = (self.ends, statements.losses(self.policy, self.row, self.name, clock));
+        let (ends, mut losses) = (self.ends, statements.losses(self.policy, self.row, self.name, clock));
+        losses.extend(self.growing_losses(statements, overrides, clock));
         // A `Balance` has no ended periods. A name without any book may be that of a limit that a restore has lost.
         if losses.is_empty() && self.books().next().is_some() && self.calendar_books().next().is_none() {
             return Vec::new();
         }
         let is_restored = |restore: EndRange| {
-            let open = self.calendar_books().map(|book| self.end_of_period_at(restore.last, book, overrides));
-            EndRange { last: open.fold(restore.last, u64::max), ..restore }.meets(ends)
+            restore.meets(ends) || self.calendar_books().any(|book| self.has_running(restore, book, overrides))
         };
         let reasons = [
-            (Lost::Dropped, losses.iter().filter_map(|it| it.dropped).any(|dropped| dropped.meets(ends))),
+            (Lost::Dropped, losses.iter().any(|it| it.has_dropped(ends))),
             (Lost::Deleted, losses.iter().any(|it| it.deleted.meet(ends))),
             (Lost::Restored, statements.restores().any(is_restored)),
             (Lost::DateSetBack, statements.rewinds().any(|rewind| rewind.meets(ends))),
-            (Lost::Unnamed, losses.iter().any(|it| it.unnamed.meet(ends))),
+            (Lost::Unnamed, losses.iter().any(|it| it.has_unnamed(ends))),
         ];
         reasons.into_iter().filter_map(|(reason, applies)| applies.then_some(reason)).collect()
+    }
+
+    /// The ends that pass while the policy lacks `accounts`, or while the survey looks for its running counters. They are stored
+    /// only when that is over.
+    fn growing_losses(
+        &self,
+        statements: &Statements,
+        overrides: &OverrideTable,
+        clock: AccountClock<'_>,
+    ) -> Vec<Losses> {
+        let policy = &self.row.policy;
+        let limits = policy.limits.iter().filter(|limit| self.name.is_none_or(|name| name == limit.name));
+        let losses = limits.filter_map(|limit| {
+            let calendar = limit.calendar.clone()?;
+            let within = if policy.options.accounts.is_some() {
+                let book = self.row.books.all().find(|book| *book.name == *limit.name)?.number;
+                let task = statements.survey.task(SurveyKey { policy: self.policy, book, job: SurveyJob::FindUnnamed });
+                EndRange::between(task?.began, clock.today.seconds())
+            } else {
+                EndRange::between(statements.accounts_removed.get(&self.policy).copied().unwrap_or(0), u64::MAX)
+            };
+            let is_varied = overrides.varies_calendar(self.row, limit);
+            Some(Losses::unnamed(CalendarEnds { calendar, is_varied, within, has_running: false }))
+        });
+        losses.collect()
+    }
+
+    /// Whether it may list a period of a book that was running at a restore.
+    fn has_running(&self, restore: EndRange, book: &Book, overrides: &OverrideTable) -> bool {
+        let last = self.end_of_period_at(restore.last, book, overrides);
+        let ends = EndRange { last, ..restore }.common(self.ends);
+        book.calendar.as_ref().is_some_and(|calendar| may_end_in(calendar.period, ends))
+            || book.closings().any(|closing| ends.contains(closing.date))
     }
 
     /// When the periods of a book that contain a date end at the latest. Both are in seconds.
@@ -99,15 +134,17 @@ impl Statement<'_> {
     }
 }
 
-/// Must follow the write of an account whose newest period has begun, or has got another end. `is_adopted` is whether it has taken
-/// over a running counter above 0.
-pub(crate) fn note_period(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, is_adopted: bool) {
+/// Must follow the write of an account whose newest period has begun, or has got another end.
+pub(crate) fn note_period(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, novelty: Novelty) {
     change_statements(state, |state, statements| {
         let (account, book) = load(state, policy, id).filter(|(_, book)| book.calendar.is_some())?;
         let (row, clock) = (state.table.row(policy)?, state.account_clock());
         let statements = Arc::make_mut(statements);
-        if is_adopted {
-            statements.note_adoption(policy, book, account.newest().end);
+        if let Novelty::Adoption { end } = novelty {
+            statements.note_adoption(policy, book, id, end);
+        }
+        if novelty == Novelty::End && account.open_charges(account.newest(), clock).all.count > 0 {
+            statements.note_correction(policy, book, account.newest().end, clock.now);
         }
         if statements.note_periods(policy, &account, book, clock) {
             statements.collapse(policy, row, clock, |_| true);
@@ -118,10 +155,11 @@ pub(crate) fn note_period(state: &mut ReplicatedState, policy: PolicyId, id: Cou
 
 /// Must follow a settlement that has raised a plain calendar counter from 0, in the period with this end. Its reservation may be
 /// older than the limit's accounts.
-pub(crate) fn note_unnamed(state: &mut ReplicatedState, policy: PolicyId, limit: &str, end: u64) {
+pub(crate) fn note_unnamed(state: &mut ReplicatedState, charge: &ReservedCharge, end: u64) {
     change_statements(state, |state, statements| {
-        let book = state.table.row(policy)?.books.of_limit(limit, state.now).filter(|book| book.opens_accounts())?;
-        Arc::make_mut(statements).add_unnamed(policy, book, end);
+        let books = &state.table.row(charge.policy)?.books;
+        let book = books.of_limit(&charge.limit, state.now).filter(|book| book.opens_accounts())?;
+        Arc::make_mut(statements).add_unnamed(charge.policy, book, charge.counter, end);
         Some(())
     });
 }
@@ -130,10 +168,16 @@ pub(crate) fn note_unnamed(state: &mut ReplicatedState, policy: PolicyId, limit:
 pub(crate) fn note_deletion(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) {
     change_statements(state, |state, statements| {
         let ((account, book), mut losses) = (load(state, policy, id)?, Losses::default());
-        for period in account.ended(book, state.account_clock()) {
+        let (clock, newest) = (state.account_clock(), account.newest());
+        for period in account.ended(book, clock) {
             losses.deleted.add(EndRange::only(period.end));
         }
-        Arc::make_mut(statements).add_losses(&state.table.row(policy)?.policy.name, book, &losses);
+        // Its use would have been invoiced at its end.
+        if book.calendar.is_some() && !account.has_ended(clock) && newest.total > 0 {
+            let closing = book.closes_at().filter(|date| (newest.start + 1..newest.end).contains(date));
+            closing.into_iter().chain([newest.end]).for_each(|end| losses.deleted.add(EndRange::only(end)));
+        }
+        Arc::make_mut(statements).add_losses(&state.table.row(policy)?.policy.name, &book.name, &losses);
         Some(())
     });
 }

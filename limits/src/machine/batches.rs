@@ -115,6 +115,9 @@ impl StateMachine {
         if self.state.level.remembers_terms() {
             refresh_terms(&mut self.state);
         }
+        if self.state.statements.survey.is_running() {
+            super::survey::advance(&mut self.state);
+        }
         self.sweep(batch.outcomes.is_empty(), self.state.counters.len().saturating_sub(batch.counters_before));
     }
 }

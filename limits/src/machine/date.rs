@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::StateMachine;
+use crate::accounts::note_expiries;
 use crate::base::date::Date;
 
 impl StateMachine {
@@ -43,22 +44,29 @@ impl StateMachine {
         let state = &mut self.state;
         let has_had_accounts = state.register.opened > 0;
         if has_had_accounts {
+            let moving = state.register.peaks.moving_leaps();
             state.register.peaks.note(before, after, state.now);
+            if state.level.has_statements() && state.register.peaks.moving_leaps() != moving {
+                Arc::make_mut(&mut state.statements).note_date_jump(&state.register.peaks, state.now);
+            }
         }
         // Without accounts or books nobody has read a statement, so a wrong first date spoils none.
         if let Some(ends) = state.register.peaks.keep_reached(before, after)
             && (has_had_accounts || state.table.rows_with_books().next().is_some())
         {
             Arc::make_mut(&mut state.statements).note_rewind(ends);
+            // The closings of books go by the count, even if no account has seen the step.
+            state.register.peaks.count = state.register.peaks.count.saturating_add((!has_had_accounts).into());
         }
     }
 
+    #[inline]
     pub(super) fn expire_overrides(&mut self) {
-        let (overrides, moment) = self.state.overrides_now();
-        let revision = overrides.revision();
-        overrides.expire(moment);
-        if overrides.revision() != revision {
-            super::statements::start_terms_pass(&mut self.state);
+        let state = &mut self.state;
+        if state.register.opened > 0 && state.level.remembers_terms() && state.overrides.next_expiry().is_some() {
+            note_expiries(state);
         }
+        let (overrides, moment) = state.overrides_now();
+        overrides.expire(moment);
     }
 }

@@ -16,6 +16,7 @@ pub mod restored_holders;
 mod sets;
 pub mod snapshot;
 mod statements;
+mod survey;
 mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,8 +37,8 @@ use crate::tables::matcher::Rules;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::reservation_table::LiveReservation;
 
-/// The longest time between two entries while accounts are getting their new terms.
-const TERMS_PASS_PAUSE_NS: u64 = 10_000_000;
+/// The longest time between two entries while the pass over accounts or the survey is running.
+const PASS_PAUSE_NS: u64 = 10_000_000;
 
 /// Applies batches to the replicated state of a cluster. The same batches, with the same memberships between them,
 /// always give the same state, to the byte.
@@ -197,12 +198,13 @@ impl StateMachine {
         status.left_ns
     }
 
-    /// When the next reservation frees slots or gives hits back, the next override expires, or more accounts get their new
-    /// terms. That takes an entry, so the leader should write one then.
+    /// When the next reservation frees slots or gives hits back, the next override expires, or a pass visits more
+    /// counters. That takes an entry, so the leader should write one then.
     pub fn next_expiry(&self) -> Option<ClusterTime> {
         let of_overrides = self.state.overrides.next_expiry().and_then(|date| self.state.date.time_of(date));
-        let of_terms = self.state.terms_pass.is_running().then(|| self.state.now.after(TERMS_PASS_PAUSE_NS));
-        self.state.reservations.next_expiry().into_iter().chain(of_overrides).chain(of_terms).min()
+        let has_pass = self.state.terms_pass.is_running() || self.state.statements.survey.is_running();
+        let of_pass = has_pass.then(|| self.state.now.after(PASS_PAUSE_NS));
+        self.state.reservations.next_expiry().into_iter().chain(of_overrides).chain(of_pass).min()
     }
 
     /// Whether a request with this key was admitted, so that its repetition charges nothing.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::StateMachine;
 use crate::base::level::Level;
+use crate::log::accounts::AccountCommand;
 use crate::log::command::{Charge, Command, Part, PolicyChange, ReservationCommand, Sequence, SessionId};
 use crate::log::outcome::Decision;
 use crate::log::part_outcome::PartOutcome;
@@ -103,6 +104,9 @@ impl StateMachine {
     /// Applies the next commands of a part, at most a [`STRETCH`].
     pub(super) fn apply_stretch(&mut self, part: &mut OpenPart, stretch: &[Command], touched: &mut BTreeSet<String>) {
         self.warm(stretch);
+        if self.state.statements.survey.is_running() {
+            self.remove_billed(stretch);
+        }
         let mut decision = Decision::default();
         for command in stretch {
             let Command::Decide { revision, charges } = command else {
@@ -112,6 +116,21 @@ impl StateMachine {
             match self.ledger().decide(*revision, charges, &mut decision) {
                 Ok(()) => part.result.push_decision(&decision),
                 Err(outcome) => part.result.push(&outcome),
+            }
+        }
+    }
+
+    #[cold]
+    fn remove_billed(&mut self, stretch: &[Command]) {
+        for command in stretch {
+            let charges = match command {
+                Command::Account(AccountCommand::Adjust(adjust) | AccountCommand::AdjustWithNote(adjust, _)) => {
+                    std::slice::from_ref(&adjust.charge)
+                }
+                _ => charges_of(command),
+            };
+            for charge in charges {
+                super::survey::remove_billed(&mut self.state, charge);
             }
         }
     }

@@ -83,8 +83,8 @@ impl StateMachine {
         old.events.restore(restore.backup, restore.wall_clock_us);
         let mut periods = Vec::new();
         old.reservations.restore(ended, |it| periods.extend(it.periods()));
-        for period in periods {
-            announce(&mut old, period);
+        for (policy, id, period) in periods {
+            announce(&mut old, policy, id, period);
         }
         #[cfg(feature = "testing")]
         if crate::bugs::RESTORED_HOLDERS_TRUSTED.get() {

@@ -66,8 +66,8 @@ impl StateMachine {
         for counter in reservations.drop_restored(ended, |it| periods.extend(it.periods())) {
             slot_queues.freed(counter, *now);
         }
-        for period in periods {
-            announce(&mut self.state, period);
+        for (policy, id, period) in periods {
+            announce(&mut self.state, policy, id, period);
         }
     }
 

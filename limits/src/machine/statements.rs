@@ -1,22 +1,16 @@
-//! Tells the [`Statements`] what concerns many accounts together: a new feature level, a change of policies, and a restore.
-//! The first two may visit all counters.
+//! Records in the [`Statements`] what concerns many accounts together: a new feature level, a change of policies, and a restore.
+//! What needs their counters is left to the [survey](super::survey).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::survey::{self, SurveyedBook, has_counters};
 use crate::base::date::Date;
 use crate::base::level::Level;
-use crate::log::command::CounterId;
-use crate::policy::{Algorithm, PolicyId};
+use crate::policy::{Limit, PolicyId};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book, EndRange};
-use crate::tables::algorithm::calendar_window;
-use crate::tables::counters::{Counter, CounterKind, CounterShard, Label};
-use crate::tables::policy_table::PolicyTable;
-use crate::tables::statements::{Losses, Statements};
-
-/// Some books of each policy. None of the lists is empty.
-type BooksByPolicy<'a> = BTreeMap<PolicyId, Vec<&'a Book>>;
+use crate::tables::accounts::{Book, EndRange};
+use crate::tables::policy_table::{PolicyRow, PolicyTable};
+use crate::tables::statements::{CalendarEnds, Losses, Statements, SurveyJob, SurveyTask};
 
 /// [`ReplicatedState::raise`], and what statements must know of the accounts from before.
 pub(super) fn raise(state: &mut ReplicatedState, level: Level) {
@@ -25,45 +19,23 @@ pub(super) fn raise(state: &mut ReplicatedState, level: Level) {
     if !begins_statements {
         return;
     }
-    let mut statements = Statements::default();
+    let (mut statements, today) = (Statements::default(), state.account_clock().today.seconds());
     state.register.peaks.rewinds().for_each(|ends| statements.note_rewind(ends));
-    note_earlier_accounts(state, &mut statements);
+    statements.note_date_jump(&state.register.peaks, state.now);
+    for (policy, row) in state.table.rows_with_books() {
+        for surveyed in SurveyedBook::all_of(policy, row) {
+            if !has_counters(state, policy, &surveyed.book.name) {
+                surveyed.finish(SurveyJob::NoteEarlier, SurveyTask::new(today), state, &mut statements);
+                continue;
+            }
+            statements.survey.start(surveyed.key(SurveyJob::NoteEarlier), today);
+            if surveyed.book.opens_accounts() {
+                statements.survey.start(surveyed.key(SurveyJob::FindUnnamed), today);
+            }
+        }
+    }
     state.statements = Arc::new(statements);
-    let table = Arc::clone(&state.table);
-    count_unnamed(state, &calendar_books(state, &table, |_, book| book.opens_accounts()));
     start_terms_pass(state);
-}
-
-/// Nothing has recorded what these accounts have dropped, so it is assumed of all that they could have.
-fn note_earlier_accounts(state: &ReplicatedState, statements: &mut Statements) {
-    let (clock, books) = (state.account_clock(), calendar_books(state, &state.table, |_, _| true));
-    let mut dropped_through = BTreeMap::<(PolicyId, u64), u64>::new();
-    for (shard, counter, _) in counters_of(state, &books) {
-        let Some(row) = state.table.row(counter.policy()) else { continue };
-        let Some((account, book)) = Account::read(counter.id, &shard.value(counter), &row.books, clock) else {
-            continue;
-        };
-        if book.calendar.is_none() {
-            continue;
-        }
-        statements.note_periods(counter.policy(), &account, book, clock);
-        let ended = account.ended(book, clock);
-        let oldest = ended.first().unwrap_or(account.newest());
-        if oldest.number > 0 {
-            let through = dropped_through.entry((counter.policy(), book.number)).or_default();
-            *through = oldest.start.max(*through);
-        }
-    }
-    for (id, row) in state.table.rows_with_books() {
-        for book in row.books.all().filter(|book| book.calendar.is_some()) {
-            let opened = clock.today.seconds().saturating_sub(clock.now.since(book.since).as_secs());
-            let idle = Some(statements.idle_through(book, &row.books, clock)).filter(|through| *through > opened);
-            let gone = (!book.is_kept(clock.now)).then(|| clock.reached());
-            let last = dropped_through.get(&(id, book.number)).copied().max(idle).max(gone);
-            let dropped = last.map(|last| EndRange::between(0, last));
-            statements.add_losses(&row.policy.name, book, &Losses { dropped, ..Losses::default() });
-        }
-    }
 }
 
 /// Must follow every change of the table of policies that was this `before`.
@@ -71,30 +43,48 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
     if !state.level.has_statements() {
         return;
     }
-    let table = Arc::clone(&state.table);
-    let has_left = |id: PolicyId, book: &Book| find_book(&table, id, book).is_none();
-    let (mut statements, clock) = (std::mem::take(&mut state.statements), state.account_clock());
-    for (id, row) in before.rows_with_books() {
-        if table.row(id).is_none_or(|after| after.books != row.books) {
-            Arc::make_mut(&mut statements).collapse(id, row, clock, |book| !has_left(id, book));
+    let (mut statements, table) = (std::mem::take(&mut state.statements), &state.table);
+    for (policy, row) in before.rows().chain(before.kept_rows()) {
+        let after = table.row(policy);
+        if !row.books.is_empty() && after.is_none_or(|after| after.books != row.books) {
+            follow_books(state, Arc::make_mut(&mut statements), policy, row);
+        }
+        if after.is_none_or(|after| after.revision != row.revision) {
+            follow_time_without_accounts(state, &mut statements, policy, row);
+        }
+    }
+    let (clock, mut has_edit) = (state.account_clock(), false);
+    for (policy, row) in table.rows_with_books().filter(|(_, row)| row.revision > before.revision()) {
+        has_edit = true;
+        for surveyed in SurveyedBook::all_of(policy, row).filter(|surveyed| surveyed.book.opens_accounts()) {
+            let book = surveyed.book;
+            let was_open = find_book(before, policy, book).is_some_and(Book::opens_accounts);
+            if !was_open && has_counters(state, policy, &book.name) {
+                Arc::make_mut(&mut statements).find_unnamed(policy, book, clock.today.seconds());
+            }
         }
     }
     if statements.has_many_policies() {
-        Arc::make_mut(&mut statements).bound_gone_policies(&table, clock);
+        Arc::make_mut(&mut statements).bound_gone_policies(table, clock);
     }
-    let peak = clock.peak();
     state.statements = statements;
-
-    let was_closed = |book: &Book| book.closes_at().is_some_and(|date| date <= peak);
-    let is_billed = |id: PolicyId, book: &Book| table.row(id).is_some() && has_left(id, book) && was_closed(book);
-    remove_accounts(state, &calendar_books(state, before, is_billed));
-    let is_opened = |id: PolicyId, book: &Book| {
-        book.opens_accounts() && !find_book(before, id, book).is_some_and(Book::opens_accounts)
-    };
-    count_unnamed(state, &calendar_books(state, &table, is_opened));
-    if table.rows_with_books().any(|(_, row)| row.revision > before.revision()) {
+    if has_edit {
         state.terms_pass.start();
     }
+}
+
+/// Follows a change of the books that a policy had in this `row`.
+fn follow_books(state: &ReplicatedState, statements: &mut Statements, policy: PolicyId, row: &PolicyRow) {
+    let (stays, clock) = (|book: &Book| find_book(&state.table, policy, book).is_some(), state.account_clock());
+    for surveyed in SurveyedBook::all_of(policy, row) {
+        let book = surveyed.book;
+        surveyed.precede_change(stays(book), state, statements);
+        let was_closed = book.closes_at().is_some_and(|date| date <= clock.peak());
+        if was_closed && !stays(book) && state.table.row(policy).is_some() && has_counters(state, policy, &book.name) {
+            statements.survey.start(surveyed.key(SurveyJob::RemoveBilled), clock.today.seconds());
+        }
+    }
+    statements.collapse(policy, row, clock, stays);
 }
 
 /// The same book in another table.
@@ -102,97 +92,69 @@ fn find_book<'a>(table: &'a PolicyTable, policy: PolicyId, book: &Book) -> Optio
     table.row(policy)?.books.all().find(|other| other.number == book.number)
 }
 
-/// Without its book an account is a calendar window again. These were ended early and billed, so a limit that comes back must not
-/// take over their use.
-fn remove_accounts(state: &mut ReplicatedState, books: &BooksByPolicy<'_>) {
-    let accounts = counters_of(state, books).filter(|(shard, counter, books)| {
-        Account::decode(counter.id, &shard.value(counter)).is_some_and(|it| books.iter().any(|book| it.is_in(book)))
-    });
-    let accounts: Vec<_> = accounts.map(|(_, counter, _)| (counter.id, counter.policy())).collect();
-    for (id, policy) in accounts {
-        state.counters.remove(id, policy);
-    }
-}
-
-/// Counts the running windows of these books' limits, which have no client's name yet.
-fn count_unnamed(state: &mut ReplicatedState, books: &BooksByPolicy<'_>) {
-    let mut counts = BTreeMap::<(PolicyId, u64), BTreeMap<u64, u64>>::new();
-    let today = state.account_clock().today.seconds();
-    for (shard, counter, books) in counters_of(state, books) {
-        let [_, used, end_word] = counter.words().0;
-        let end = calendar_window::end_seconds(end_word);
-        let mut own = books.iter().filter(|book| may_be_of(counter, book)).peekable();
-        if used > 0 && end > today && own.peek().is_some() && !is_listed(state, shard, counter) {
-            for book in own {
-                *counts.entry((counter.policy(), book.number)).or_default().entry(end).or_default() += 1;
-            }
-        }
-    }
-    for (policy, books) in books {
-        for book in books {
-            let counts = counts.remove(&(*policy, book.number)).unwrap_or_default();
-            Arc::make_mut(&mut state.statements).set_unnamed(*policy, book, counts);
-        }
-    }
-}
-
-/// Whether a counter is an account whose book is kept.
-fn is_listed(state: &ReplicatedState, shard: &CounterShard, counter: &Counter) -> bool {
-    let account = Account::decode(counter.id, &shard.value(counter)).zip(state.table.row(counter.policy()));
-    account.is_some_and(|(account, row)| row.books.kept(state.now).any(|book| account.is_in(book)))
-}
-
-/// Counters from older feature levels may lack their label and their period.
-fn may_be_of(counter: &Counter, book: &Book) -> bool {
-    let end_word = counter.words().0[2];
-    let length = calendar_window::next_end(end_word) - calendar_window::end_seconds(end_word);
-    labels_of(book).contains(&counter.label().limit())
-        && book.calendar.as_ref().is_some_and(|calendar| [0, calendar.period.longest_seconds()].contains(&length))
-}
-
-fn labels_of(book: &Book) -> [Label; 2] {
-    [Label::of(&book.name, book.algorithm()), Label::default()]
-}
-
-/// The wanted books of calendar limits that may have counters.
-fn calendar_books<'a>(
+/// Follows the edit or deletion of a policy that had this `row`. What its limits have counted without `accounts` has no rows.
+fn follow_time_without_accounts(
     state: &ReplicatedState,
-    table: &'a PolicyTable,
-    is_wanted: impl Fn(PolicyId, &Book) -> bool,
-) -> BooksByPolicy<'a> {
-    let mut books = BooksByPolicy::new();
-    for (id, row) in table.rows_with_books() {
-        for book in row.books.all().filter(|book| book.calendar.is_some() && is_wanted(id, book)) {
-            if labels_of(book).into_iter().any(|label| state.counters.weights.count(id, label) > 0) {
-                books.entry(id).or_default().push(book);
-            }
+    statements: &mut Arc<Statements>,
+    policy: PolicyId,
+    row: &PolicyRow,
+) {
+    let (after, today) = (state.table.row(policy).map(|row| &row.policy), state.account_clock().today.seconds());
+    let has_accounts = after.is_some_and(|after| after.options.accounts.is_some());
+    if row.policy.options.accounts.is_some() {
+        if after.is_some() && !has_accounts {
+            Arc::make_mut(statements).accounts_removed.insert(policy, today);
         }
+        return;
     }
-    books
+    let removed = statements.accounts_removed.get(&policy).copied();
+    for limit in &row.policy.limits {
+        let Some(calendar) = &limit.calendar else { continue };
+        let candidates = after.filter(|after| after.count_by == row.policy.count_by).map(|after| &after.limits);
+        let successor = candidates.and_then(|limits| limits.iter().find(|other| shares_counters(limit, other)));
+        // A limit that goes before its policy has ever had accounts is in no statement.
+        let is_concerned = successor.map_or(removed.is_some(), |successor| successor.calendar != limit.calendar);
+        if !has_accounts && !is_concerned {
+            continue;
+        }
+        let ends = CalendarEnds {
+            calendar: calendar.clone(),
+            is_varied: state.overrides.varies_calendar(row, limit),
+            within: EndRange::between(removed.unwrap_or(0), today),
+            has_running: !(has_accounts && successor.is_some()) && has_counters(state, policy, &limit.name),
+        };
+        Arc::make_mut(statements).add_losses(&row.policy.name, &limit.name.as_str().into(), &Losses::unnamed(ends));
+    }
+    if removed.is_some() && (has_accounts || after.is_none()) {
+        Arc::make_mut(statements).accounts_removed.remove(&policy);
+    }
 }
 
-/// The accounts and calendar windows of these policies, each with the books of its policy. Visits no counter if there are none.
-fn counters_of<'a>(
-    state: &'a ReplicatedState,
-    books: &'a BooksByPolicy<'a>,
-) -> impl Iterator<Item = (&'a CounterShard, &'a Counter, &'a [&'a Book])> {
-    let all = state.counters.from(CounterId([0; 16])).take_while(move |_| !books.is_empty());
-    all.filter(|(_, it)| matches!(it.kind(), CounterKind::Account | CounterKind::Words(Algorithm::CalendarWindow)))
-        .filter_map(move |(shard, counter)| Some((shard, counter, books.get(&counter.policy())?.as_slice())))
+fn shares_counters(one: &Limit, other: &Limit) -> bool {
+    let period = |limit: &Limit| limit.calendar.as_ref().map(|calendar| calendar.period);
+    (&one.name, &one.unit, period(one)) == (&other.name, &other.unit, period(other))
 }
 
 /// Notes that the state is that of a backup, and that the old cluster may have continued until `wall_clock`.
 pub(super) fn note_restore(state: &mut ReplicatedState, wall_clock: Date) {
-    let reached = state.account_clock().reached();
+    // No decision waits yet.
+    while state.statements.survey.is_running() {
+        survey::advance(state);
+    }
+    let (reached, unsettled) = (state.account_clock().reached(), &state.reservations.charges.unsettled);
     let mut ends = EndRange::between(reached, wall_clock.seconds().max(reached));
-    ends.first = ends.first.min(state.reservations.charges.unsettled.first_end().unwrap_or(u64::MAX));
+    let books = state.table.rows_with_books().flat_map(|(policy, row)| SurveyedBook::all_of(policy, row));
+    let not_final = books.filter_map(|SurveyedBook { policy, book, .. }| {
+        state.statements.first_unsettled(unsettled, policy, book, EndRange::between(0, reached))
+    });
+    ends.first = not_final.chain(unsettled.first_end()).fold(ends.first, u64::min);
     Arc::make_mut(&mut state.statements).note_restore(ends);
     start_terms_pass(state);
 }
 
 /// Has the open periods of all accounts store the terms that apply now.
-pub(super) fn start_terms_pass(state: &mut ReplicatedState) {
-    if state.level.remembers_terms() && state.table.rows_with_books().next().is_some() {
+fn start_terms_pass(state: &mut ReplicatedState) {
+    if state.table.rows_with_books().next().is_some() {
         state.terms_pass.start();
     }
 }

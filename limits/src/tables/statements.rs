@@ -1,10 +1,12 @@
 //! What is needed to say whether a *statement*, the list of the periods that end in some span, is complete.
 //!
-//! Accounts drop periods without being written, and the sweep comes later. So this table is told of each period when it begins,
+//! Accounts drop periods without being written, and the sweep comes later. So this table records each period when it begins,
 //! and computes at each read which may be gone. It may name a loss that has not happened, but misses none.
 
+mod calendar_ends;
 mod losses;
 mod period_ends;
+mod survey;
 mod unsettled;
 
 use std::collections::BTreeMap;
@@ -12,16 +14,20 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::calendar_ends::{CalendarEnds, may_end_in};
 pub(crate) use self::losses::Losses;
 use self::losses::{EndRanges, PolicyLosses};
 use self::period_ends::PeriodEnds;
-pub(crate) use self::unsettled::UnsettledPeriods;
+pub(crate) use self::survey::{Survey, SurveyJob, SurveyKey, SurveyTask, SurveyVisit};
+pub(crate) use self::unsettled::{ReservedPeriod, UnsettledPeriods};
 use crate::base::date::Date;
+use crate::base::time::ClusterTime;
+use crate::log::command::CounterId;
 use crate::policy::{PolicyId, PolicyName};
-use crate::tables::accounts::{Account, AccountClock, Book, Books, EndRange};
+use crate::tables::accounts::{Account, AccountClock, Book, Books, DatePeaks, EndRange};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
 
-/// How many policies without accounts keep their losses, in case they come back.
+/// How many deleted policies without accounts keep their losses, in case they come back.
 const GONE_POLICIES_MAX: usize = 1024;
 
 /// Empty below [`INVOICES`](crate::base::level::INVOICES).
@@ -36,6 +42,18 @@ pub(crate) struct Statements {
     undated_restore: Option<EndRange>,
     /// What the date had passed before it went back by more than a day.
     rewinds: EndRanges,
+    date_jump: Option<DateJump>,
+    /// The date in seconds at which a policy lost its field `accounts`, until it has it again or is gone.
+    pub accounts_removed: BTreeMap<PolicyId, u64>,
+    pub survey: Survey,
+}
+
+/// The latest change of the date that may have moved periods. Only their accounts know where they end now.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+struct DateJump {
+    at: ClusterTime,
+    /// The earliest date to which any has gone, in seconds. No earlier end has moved.
+    earliest: u64,
 }
 
 impl Statements {
@@ -46,32 +64,72 @@ impl Statements {
         ends.note(account.newest(), &account.ended(book, clock))
     }
 
-    /// Replaces the numbers of a book's running counters without an account, by their ends.
-    pub fn set_unnamed(&mut self, policy: PolicyId, book: &Book, counts: BTreeMap<u64, u64>) {
-        self.ends_of(policy, book).unnamed = counts;
+    /// Has the survey find the running counters of a book that begins to open accounts.
+    pub fn find_unnamed(&mut self, policy: PolicyId, book: &Book, today: u64) {
+        self.ends_of(policy, book).unnamed.clear();
+        self.survey.start(SurveyKey { policy, book: book.number, job: SurveyJob::FindUnnamed }, today);
     }
 
-    pub fn add_unnamed(&mut self, policy: PolicyId, book: &Book, end: u64) {
-        *self.ends_of(policy, book).unnamed.entry(end).or_default() += 1;
+    fn awaits_survey(&self, policy: PolicyId, book: &Book, counter: CounterId) -> bool {
+        self.survey.awaits(SurveyKey { policy, book: book.number, job: SurveyJob::FindUnnamed }, counter)
     }
 
-    /// Notes that one of them has become an account.
-    pub fn note_adoption(&mut self, policy: PolicyId, book: &Book, end: u64) {
-        self.ends_of(policy, book).adopt(end);
+    /// Notes a running counter without an account, unless the survey will find it.
+    pub fn add_unnamed(&mut self, policy: PolicyId, book: &Book, counter: CounterId, end: u64) {
+        if !self.awaits_survey(policy, book, counter) {
+            self.ends_of(policy, book).add_unnamed(counter, end);
+        }
+    }
+
+    /// Notes that such a counter has become an account. `end` is the one that it had before.
+    pub fn note_adoption(&mut self, policy: PolicyId, book: &Book, counter: CounterId, end: u64) {
+        if !self.awaits_survey(policy, book, counter) {
+            self.ends_of(policy, book).adopt(counter, end);
+        }
+    }
+
+    /// Notes that a period with reservations has got this end in place of an estimated one.
+    pub fn note_correction(&mut self, policy: PolicyId, book: &Book, end: u64, now: ClusterTime) {
+        self.ends_of(policy, book).note_correction(end, now);
+    }
+
+    /// The first end in a span that a period of this book may have which can still be settled.
+    pub fn first_unsettled(
+        &self,
+        unsettled: &UnsettledPeriods,
+        policy: PolicyId,
+        book: &Book,
+        span: EndRange,
+    ) -> Option<u64> {
+        let (period, ends) = (book.calendar.as_ref()?.period, self.ends.get(&(policy, book.number)));
+        let first_of = |reserved: &ReservedPeriod| {
+            let own = || ends.into_iter().flat_map(|ends| ends.corrections(reserved, period)).chain([reserved.end]);
+            let closings =
+                book.closings().filter(|it| reserved.revision < it.revision && own().any(|end| it.date < end));
+            let jump = self.date_jump.filter(|jump| reserved.reserved_at <= jump.at && jump.earliest < reserved.end);
+            let moved = jump.map(|jump| span.first.max(jump.earliest + 1));
+            own().chain(closings.map(|closing| closing.date)).chain(moved).filter(|end| span.contains(*end)).min()
+        };
+        unsettled.of_book(policy, book).filter_map(first_of).min()
+    }
+
+    /// Whether the periods of a book's accounts are still unknown, after the feature level was raised.
+    pub fn lacks_earlier_periods(&self, policy: PolicyId, book: &Book) -> bool {
+        self.survey.task(SurveyKey { policy, book: book.number, job: SurveyJob::NoteEarlier }).is_some()
     }
 
     fn ends_of(&mut self, policy: PolicyId, book: &Book) -> &mut PeriodEnds {
         Arc::make_mut(self.ends.entry((policy, book.number)).or_default())
     }
 
-    pub fn add_losses(&mut self, policy: &PolicyName, book: &Book, losses: &Losses) {
+    pub fn add_losses(&mut self, policy: &PolicyName, limit: &Arc<str>, losses: &Losses) {
         if *losses != Losses::default() {
-            Arc::make_mut(self.losses.entry(policy.clone()).or_default()).add(&book.name, losses);
+            Arc::make_mut(self.losses.entry(policy.clone()).or_default()).add(limit, losses);
         }
     }
 
     /// Turns the ends that may be gone into losses. It must precede every change of the policy's books, because a change could
-    /// hide a loss. `stays` tells whether a book outlasts that change.
+    /// hide a loss. `stays` returns whether a book outlasts that change.
     pub fn collapse(
         &mut self,
         policy: PolicyId,
@@ -88,7 +146,7 @@ impl Statements {
             } else {
                 ends.into_losses(book)
             };
-            self.add_losses(&row.policy.name, book, &losses);
+            self.add_losses(&row.policy.name, &book.name, &losses);
         }
     }
 
@@ -129,9 +187,10 @@ impl Statements {
         self.losses.len() > GONE_POLICIES_MAX
     }
 
-    /// Of the policies without accounts, forgets those with the oldest losses.
+    /// Of the deleted policies without accounts, forgets those with the oldest losses.
     pub fn bound_gone_policies(&mut self, table: &PolicyTable, clock: AccountClock<'_>) {
-        let gone = self.losses.iter().filter(|(name, _)| table.find_accounts(name, clock.now).is_none());
+        let is_gone = |name: &PolicyName| table.find(name).or_else(|| table.find_accounts(name, clock.now)).is_none();
+        let gone = self.losses.iter().filter(|(name, _)| is_gone(name));
         let mut gone: Vec<_> = gone.map(|(name, losses)| (losses.last_end(), name.clone())).collect();
         gone.sort_unstable();
         for (_, name) in gone.iter().rev().skip(GONE_POLICIES_MAX) {
@@ -142,6 +201,13 @@ impl Statements {
     pub fn note_rewind(&mut self, ends: EndRange) {
         self.rewinds.add(ends);
         self.ends.values_mut().for_each(|of_book| Arc::make_mut(of_book).follow_rewind(ends));
+    }
+
+    /// Must follow every change of [`DatePeaks::moving_leaps`].
+    pub fn note_date_jump(&mut self, peaks: &DatePeaks, now: ClusterTime) {
+        let dates = peaks.moving_leaps().into_iter().map(|leap| leap.to);
+        let earliest = dates.chain(self.date_jump.map(|jump| jump.earliest)).min();
+        self.date_jump = earliest.map(|earliest| DateJump { at: now, earliest });
     }
 
     pub fn rewinds(&self) -> impl Iterator<Item = EndRange> {

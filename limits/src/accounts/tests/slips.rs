@@ -78,6 +78,34 @@ fn retired_limit_has_its_final_row_even_after_the_date_was_far_ahead() {
 }
 
 #[test]
+fn leap_back_reopens_no_period_that_a_closing_has_ended() {
+    let mut world = world(billed(vec![yearly()]));
+    assert!(world.advance_to("2028-01-02T12:00:00Z").admits(&tokens("a", 700)));
+    world.put(billed(vec![renamed(yearly())]));
+    assert_eq!(world.advance(36 * DAY).ended("a"), ["01-01T00 02-06T12 700/0 final"]);
+    world.set_date("2027-12-20T00:00:00Z");
+    assert_eq!(world.ended("a"), ["01-01T00 02-06T12 700/0 final"]);
+}
+
+#[test]
+fn leap_back_behind_a_closing_gives_no_second_quota() {
+    for returns_first in [true, false] {
+        let mut world = world(billed(vec![yearly()]));
+        assert!(world.admits(&tokens("a", 700)));
+        world.put(billed(vec![renamed(yearly())]));
+        world.advance(36 * DAY);
+        if returns_first {
+            world.put(billed(vec![yearly()]));
+        }
+        world.set_date("2027-04-20T00:00:00Z");
+        world.put(billed(vec![yearly()]));
+        assert!(world.admits(&tokens("b", 1000)));
+        assert!(!world.advance_to("2027-05-10T00:00:00Z").admits(&tokens("b", 1)));
+        assert_eq!([world.ended("a"), world.ended("b")].concat(), ["01-01T00 05-04T12 700/0 final"]);
+    }
+}
+
+#[test]
 fn retired_balance_stays_until_it_is_empty_or_deleted() {
     for slip in [delete_policy, |world: &mut World| world.put(billed(vec![renamed(credit())]))] {
         let mut world = world(billed(vec![credit()]));

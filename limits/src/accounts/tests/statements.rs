@@ -1,5 +1,7 @@
 //! Whether a list of ended periods says that it is complete.
 
+mod survey;
+
 use super::slips::{renamed, world_of_level_4, yearly};
 use super::*;
 
@@ -7,13 +9,19 @@ const MARCH: [&str; 2] = ["03-01", "04-01"];
 const APRIL: [&str; 2] = ["04-01", "05-01"];
 const MAY: [&str; 2] = ["05-01", "06-01"];
 
+/// Each is a day of 2027, or a minute such as `04-01T02:00`.
 fn span(days: [&str; 2]) -> PeriodSpan {
-    let [after, by] = days.map(|day| Date::parse(&format!("2027-{day}T00:00:00Z")).unwrap());
+    let minute = |day: &str| if day.contains('T') { day.to_owned() } else { format!("{day}T00:00") };
+    let [after, by] = days.map(|day| Date::parse(&format!("2027-{}:00Z", minute(day))).unwrap());
     PeriodSpan::Ended { after, by }
 }
 
 fn daily() -> Limit {
     of_tokens(calendar("day", 1000, Period::Day))
+}
+
+fn monthly_in(time_zone: &str) -> Limit {
+    Limit { calendar: Some(Calendar { period: Period::Month, time_zone: time_zone.into(), starts_on: 1 }), ..monthly() }
 }
 
 fn keeping(keep_periods: u8, limits: Vec<Limit>) -> Policy {
@@ -51,6 +59,11 @@ impl World {
             assert!(self.admits(&tokens("a", 10)));
             self.advance(DAY);
         }
+    }
+
+    fn hold_long(&mut self, request: &Request) {
+        self.hold(1, request);
+        self.reservation(ReservationCommand::Renew { reservation: ReservationId(1), ttl_ns: 100 * DAY });
     }
 
     fn restore_at(&mut self, backup: &[u8], date: &str) {
@@ -136,18 +149,21 @@ fn counter_that_an_earlier_reservation_creates_is_unnamed_too() {
 }
 
 #[test]
-fn deleted_client_makes_only_its_ended_periods_lost() {
-    let mut world = world(keeping(13, vec![monthly()]));
-    assert!(world.admits(&tokens("a", 10)) && world.advance(2 * DAY).admits(&tokens("a", 10)));
-    world.account_command(AccountCommand::Forget { policy: policy_name("p"), client: named("a") });
-    assert_eq!((world.advance(31 * DAY).lost(MARCH), world.invoiced(APRIL)), (vec![Lost::Deleted], Some(0)));
+fn deleted_client_makes_its_ended_periods_lost_and_an_open_one_with_use() {
+    for (used, lost) in [(10, vec![Lost::Deleted]), (0, vec![])] {
+        let mut world = world(keeping(13, vec![monthly()]));
+        assert!(world.admits(&tokens("a", 10)));
+        world.advance(2 * DAY).adjust("u", ("a", "month"), AccountChange::Used(used));
+        world.account_command(AccountCommand::Forget { policy: policy_name("p"), client: named("a") });
+        assert_eq!((world.advance(62 * DAY).lost(MARCH), world.lost(APRIL)), (vec![Lost::Deleted], lost));
+        assert_eq!(world.invoiced(MAY), Some(0));
+    }
 }
 
 #[test]
 fn retired_limit_is_pending_until_settled_and_lost_once_dropped() {
     let mut world = world(billed(vec![yearly()]));
-    world.hold(1, &tokens("a", 700));
-    world.reservation(ReservationCommand::Renew { reservation: ReservationId(1), ttl_ns: 100 * DAY });
+    world.hold_long(&tokens("a", 700));
     world.put(billed(vec![renamed(yearly())]));
     assert_eq!(world.advance_to("2027-06-01T00:00:00Z").pending(MAY), [Pending::NotFinal]);
     world.settle_tokens(1, 700);
@@ -240,4 +256,115 @@ fn raise_finds_running_counters_and_marks_no_young_account() {
     assert_eq!(world.lost(MARCH), [Lost::Unnamed]);
     assert!(world.admits(&tokens("a", 1)));
     assert_eq!(world.advance(2 * DAY).invoiced(MARCH), Some(16));
+}
+
+#[test]
+fn periods_that_ended_before_accounts_are_unnamed_on_both_levels() {
+    let policy = || plain(vec![monthly()]);
+    for mut world in [world(policy()), world_of_level_4(policy())] {
+        assert!(world.admits(&tokens("a", 10)));
+        world.advance(5 * DAY).put(billed(vec![monthly()]));
+        assert!(world.admits(&tokens("a", 7)));
+        world.advance(30 * DAY).raise(LATEST);
+        assert_eq!((world.lost(MARCH), world.invoiced(APRIL)), (vec![Lost::Unnamed], Some(7)));
+    }
+}
+
+#[test]
+fn only_ends_that_pass_while_accounts_is_removed_are_unnamed() {
+    for (days, lost) in [(1, vec![]), (30, vec![Lost::Unnamed])] {
+        let mut world = world(keeping(13, vec![monthly()]));
+        assert!(world.admits(&tokens("a", 10)));
+        world.advance(5 * DAY).put(plain(vec![monthly()]));
+        assert_eq!((world.invoiced(MARCH), world.lost(APRIL)), (Some(10), vec![Lost::Unnamed]));
+        world.advance(days * DAY).put(keeping(13, vec![monthly()]));
+        assert_eq!((world.advance(60 * DAY).invoiced(MARCH), world.lost(APRIL)), (Some(10), lost));
+        assert_eq!(world.invoiced(MAY), Some(0));
+    }
+}
+
+#[test]
+fn running_counter_is_unnamed_if_its_limit_goes_when_accounts_come() {
+    let mut world = world(plain(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.put(billed(vec![renamed(monthly())]));
+    assert_eq!((world.lost(MARCH), world.lost(APRIL)), (vec![Lost::Unnamed], vec![]));
+}
+
+#[test]
+fn adoption_in_another_time_zone_names_no_other_counter() {
+    let (mut world, night) = (world(plain(vec![monthly()])), ["04-01T02:00", "04-01T06:00"]);
+    assert!(world.admits(&tokens("a", 10)));
+    world.put(plain(vec![monthly_in("America/New_York")]));
+    assert!(world.admits(&tokens("b", 10)));
+    world.put(billed(vec![monthly_in("America/New_York")]));
+    assert!(world.admits(&tokens("a", 1)));
+    assert_eq!(world.lost(night), [Lost::Unnamed]);
+    assert!(world.admits(&tokens("b", 1)));
+    assert_eq!(world.advance(2 * DAY).invoiced(night), Some(22));
+}
+
+#[test]
+fn reservation_keeps_the_corrected_end_of_its_period_pending() {
+    let (mut world, midnight) = (world(billed(vec![monthly_in("Europe/Berlin")])), ["10-31T22:30", "10-31T23:00"]);
+    // After the step back, the end of October is estimated, without the change of the clocks.
+    world.advance_to("2027-09-30T22:00:01Z").set_date("2027-09-30T21:00:00Z");
+    world.hold_long(&tokens("a", 400));
+    assert!(world.advance(DAY).admits(&tokens("a", 1)));
+    assert_eq!(world.advance_to("2027-10-31T23:30:00Z").pending(midnight), [Pending::NotFinal]);
+    world.settle_tokens(1, 100);
+    assert_eq!(world.invoiced(midnight), Some(101));
+}
+
+#[test]
+fn reservation_keeps_its_period_pending_after_a_leap_has_moved_it() {
+    let mut world = world(billed(vec![monthly()]));
+    world.set_date("2027-05-24T12:00:00Z");
+    world.hold_long(&tokens("a", 400));
+    world.set_date("2027-03-30T12:00:00Z");
+    assert_eq!(world.advance(2 * DAY).pending(MARCH), [Pending::NotFinal]);
+    world.hold(2, &tokens("b", 1));
+    world.settle_tokens(1, 100);
+    assert_eq!(world.pending(MARCH), []);
+}
+
+#[test]
+fn reservation_keeps_its_period_pending_after_the_date_has_returned() {
+    let (mut world, last_day) = (world(billed(vec![monthly()])), ["05-31", "06-01"]);
+    world.set_date("2027-05-24T12:00:00Z");
+    assert!(world.admits(&tokens("a", 1)));
+    world.set_date("2027-03-30T12:00:00Z");
+    world.advance(120 * SECOND).hold(1, &tokens("a", 400));
+    world.set_date("2027-06-02T00:00:00Z");
+    assert_eq!(world.pending(last_day), [Pending::NotFinal]);
+    world.settle_tokens(1, 100);
+    assert_eq!(world.invoiced(last_day), Some(101));
+}
+
+#[test]
+fn raise_marks_no_month_of_which_no_account_can_have_gone() {
+    let mut world = world_of_level_4(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("idle", 5)) && world.advance(2 * DAY).admits(&tokens("a", 10)));
+    world.advance_to("2027-06-20T00:00:00Z").raise(LATEST);
+    assert_eq!((world.lost(MARCH), world.invoiced(APRIL)), (vec![Lost::Dropped], Some(10)));
+}
+
+#[test]
+fn raise_marks_a_limit_that_has_gone_only_until_it_went() {
+    let mut world = world_of_level_4(keeping(13, vec![monthly(), yearly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.put(keeping(13, vec![monthly()]));
+    world.advance_to("2027-07-02T00:00:00Z").raise(LATEST);
+    assert_eq!((world.lost(MAY), world.invoiced(["06-01", "07-01"])), (vec![Lost::Dropped], Some(0)));
+}
+
+#[test]
+fn restore_marks_the_end_of_a_year_and_not_the_months_until_then() {
+    let mut world = world(billed(vec![monthly(), yearly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.restore_at(&world.bytes(), "2027-04-10T00:00:00Z");
+    assert_eq!([APRIL, MAY, ["11-01", "12-01"]].map(|days| world.lost(days)), [vec![Lost::Restored], vec![], vec![]]);
+    let [after, by] = ["2027-12-01T00:00:00Z", "2028-01-01T00:00:00Z"].map(|date| Date::parse(date).unwrap());
+    let december = world.first_page().completeness(PeriodSpan::Ended { after, by }, None).unwrap();
+    assert_eq!(december.lost, [Lost::Restored]);
 }

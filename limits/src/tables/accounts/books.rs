@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::AccountClock;
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
-use crate::policy::calendar::Calendar;
+use crate::policy::calendar::{Bounds, Calendar};
 use crate::policy::{Algorithm, Limit, Policy};
 
 /// How many books a policy keeps of limits that it no longer has. Those with the shortest life give way, because
@@ -16,6 +16,8 @@ const RETIRED_MAX: usize = 64;
 /// A book that has come back after this many closings gets no further one. Forgetting one would change final periods.
 const CLOSINGS_MAX: usize = 64;
 const MINUTE_SECONDS: u64 = 60;
+/// How many books one revision of a policy can open.
+const NUMBERS_PER_REVISION: u64 = 256;
 
 /// When a policy is written or deleted.
 #[derive(Clone, Copy)]
@@ -24,11 +26,16 @@ pub(crate) struct EditTime {
     today: Date,
     /// [`AccountClock::peak`]. `None` below [`INVOICES`](crate::base::level::INVOICES), where a retired book just ends.
     peak: Option<u64>,
+    /// [`AccountClock::reached`].
+    reached: u64,
+    /// How often the date was set back.
+    set_backs: u32,
 }
 
 impl EditTime {
     pub fn of(clock: AccountClock<'_>) -> Self {
-        Self { now: clock.now, today: clock.today, peak: clock.has_terms().then(|| clock.peak()) }
+        let peak = clock.has_terms().then(|| clock.peak());
+        Self { now: clock.now, today: clock.today, peak, reached: clock.reached(), set_backs: clock.peaks.count }
     }
 
     /// The first full minute at or after a time, in seconds. No account has seen it, so it shortens no period that has ended.
@@ -51,6 +58,9 @@ pub(crate) struct Closing {
     pub date: u64,
     /// The reservations in these periods were made before this revision of the policies.
     pub revision: u64,
+    /// It ends no period that was placed after more steps back of the date. Those have begun since the limit came back, and
+    /// contain its date only because of a leap.
+    set_backs_max: u32,
 }
 
 /// What a book has from [`INVOICES`](crate::base::level::INVOICES) on.
@@ -96,6 +106,11 @@ impl Book {
         self.until.is_none_or(|until| now < until)
     }
 
+    /// The revision of the policies that has opened it.
+    pub fn revision(&self) -> u64 {
+        self.number / NUMBERS_PER_REVISION
+    }
+
     pub fn is_retired(&self) -> bool {
         !self.is_current
     }
@@ -114,10 +129,17 @@ impl Book {
     /// The date that ends a period early, if one lies within it and is not after `latest`. All are in seconds.
     #[inline]
     pub fn closing(&self, start: u64, end: u64, latest: u64) -> Option<u64> {
+        self.closing_of(Bounds { start, end }, 0, latest)
+    }
+
+    /// The same for a period that was placed after so many steps back of the date.
+    #[inline]
+    pub fn closing_of(&self, Bounds { start, end }: Bounds, set_backs: u32, latest: u64) -> Option<u64> {
         if self.retirements.closing.is_none() && self.retirements.earlier.is_empty() {
             return None;
         }
-        self.closings().map(|closing| closing.date).find(|date| start < *date && *date < end && *date <= latest)
+        let mut dates = self.closings().filter(|closing| set_backs <= closing.set_backs_max).map(|it| it.date);
+        dates.find(|date| start < *date && *date < end && *date <= latest)
     }
 
     /// The oldest first. The last may lie ahead.
@@ -143,7 +165,7 @@ impl Book {
     fn retired_until(&self, use_ends: ClusterTime, revision: u64, keep_ns: u64, time: EditTime) -> Self {
         let earlier = self.retirements.earlier.clone();
         let closes = self.calendar.is_some() && earlier.len() < CLOSINGS_MAX;
-        let closing = closes.then(|| Closing { date: time.closing_date(use_ends), revision });
+        let closing = closes.then(|| Closing { date: time.closing_date(use_ends), revision, set_backs_max: u32::MAX });
         let periods_end = closing.map_or(use_ends, |closing| time.time_of(closing.date).max(use_ends));
         let until = Some(if self.calendar.is_some() { periods_end.after(keep_ns) } else { ClusterTime::NEVER });
         let retirements = Retirements { use_ends: Some(use_ends), closing, earlier };
@@ -153,7 +175,10 @@ impl Book {
     /// The book once its limit is back. A closing that has passed stays, because its periods are final.
     fn returned(self, time: EditTime) -> Self {
         let Retirements { closing, mut earlier, .. } = self.retirements;
-        earlier.extend(closing.filter(|closing| Some(closing.date) <= time.peak));
+        earlier.extend(closing.filter(|closing| Some(closing.date) <= time.peak).map(|closing| {
+            let has_leapt_behind = time.reached < closing.date;
+            Closing { set_backs_max: time.set_backs.saturating_sub(has_leapt_behind.into()), ..closing }
+        }));
         Self { is_current: true, retirements: Retirements { earlier, ..Retirements::default() }, ..self }
     }
 
@@ -224,7 +249,7 @@ impl Books {
                 continue;
             };
             books.push(Book {
-                number: known.as_ref().map_or(revision * 256 + at, |book| book.number),
+                number: known.as_ref().map_or(revision * NUMBERS_PER_REVISION + at, |book| book.number),
                 since: known.as_ref().map_or(now, |book| book.since),
                 name: limit.name.as_str().into(),
                 unit: limit.unit.clone(),

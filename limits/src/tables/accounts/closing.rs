@@ -60,6 +60,15 @@ impl Leap {
     }
 }
 
+/// A [`Leap`] that may have moved periods back.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct MovingLeap {
+    count: u32,
+    /// In seconds.
+    pub to: u64,
+    is_undone: bool,
+}
+
 /// What is known of the date from [`INVOICES`](crate::base::level::INVOICES) on, also while no account exists. The dates are in
 /// seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -112,6 +121,13 @@ impl DatePeaks {
     /// The same ends for the leaps that it remembers.
     pub fn rewinds(&self) -> impl Iterator<Item = EndRange> {
         self.leaps.iter().filter(|leap| leap.is_rewind()).map(|leap| EndRange::between(leap.to, leap.from))
+    }
+
+    /// Periods move only when these change.
+    pub fn moving_leaps(&self) -> Vec<MovingLeap> {
+        let moves = |leap: &&Leap| leap.is_rewind() || self.since_raise.is_none_or(|raise| leap.count < raise.count);
+        let summary = |leap: &Leap| MovingLeap { count: leap.count, to: leap.to, is_undone: leap.undone.is_some() };
+        self.leaps.iter().filter(moves).map(summary).collect()
     }
 
     pub fn has_leaps(&self) -> bool {

@@ -27,6 +27,11 @@ impl EndRange {
         self.first.max(other.first) <= self.last.min(other.last)
     }
 
+    /// The ends that both have. There may be none.
+    pub fn common(self, other: Self) -> Self {
+        Self { first: self.first.max(other.first), last: self.last.min(other.last) }
+    }
+
     /// The smallest range that has both.
     pub fn merged(self, other: Self) -> Self {
         Self { first: self.first.min(other.first), last: self.last.max(other.last) }

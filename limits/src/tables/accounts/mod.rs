@@ -29,7 +29,7 @@ pub(crate) use self::terms_pass::TermsPass;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AccountRegister {
-    /// The number of decisions and adjustments that have created accounts. It tells an account from a deleted one with the
+    /// The number of decisions and adjustments that have created accounts. It distinguishes an account from a deleted one with the
     /// same id.
     pub opened: u64,
     pub peaks: DatePeaks,

@@ -12,7 +12,7 @@ use crate::log::command::{CounterId, ReservationId};
 use crate::policy::{Algorithm, PolicyId};
 use crate::tables::accounts::OpenCharges;
 use crate::tables::algorithm::calendar_window;
-use crate::tables::statements::UnsettledPeriods;
+use crate::tables::statements::{ReservedPeriod, UnsettledPeriods};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ChargeIndex {
@@ -41,8 +41,14 @@ impl ChargeIndex {
             if let Some(period) = charge.period() {
                 self.open.index((counter, period), charge.stint(), total, is_added);
                 if charge.algorithm == Algorithm::CalendarWindow {
-                    let end = calendar_window::end_seconds(charge.window_ns);
-                    self.unsettled.index(charge.policy, &charge.limit, end, charge.revision, is_added);
+                    let period = ReservedPeriod {
+                        policy: charge.policy,
+                        end: calendar_window::end_seconds(charge.window_ns),
+                        revision: charge.revision,
+                        reserved_at: reservation.charged_at,
+                        limit: Arc::clone(&charge.limit),
+                    };
+                    self.unsettled.index(period, is_added);
                 }
                 continue;
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::calendar_ends::CalendarEnds;
 use crate::tables::accounts::EndRange;
 
 const RANGES_MAX: usize = 16;
@@ -41,13 +42,40 @@ impl EndRanges {
 pub(crate) struct Losses {
     /// Periods that were too old, or whose limit has gone.
     pub dropped: Option<EndRange>,
-    /// Ended periods of clients that were deleted.
+    /// Periods of clients that were deleted, if they had ended or had any use.
     pub deleted: EndRanges,
     /// Counters from before `accounts` that never got their client's name.
     pub unnamed: EndRanges,
+    /// More of `dropped` and of `unnamed`, the oldest first.
+    pub dropped_by_calendar: Vec<CalendarEnds>,
+    pub unnamed_by_calendar: Vec<CalendarEnds>,
+}
+
+/// Returns the range of the oldest entry, if that had to give way.
+fn push_bounded(all: &mut Vec<CalendarEnds>, ends: &CalendarEnds) -> Option<EndRange> {
+    if !all.contains(ends) {
+        all.push(ends.clone());
+    }
+    (all.len() > RANGES_MAX).then(|| all.remove(0).widest())
 }
 
 impl Losses {
+    pub fn dropped(ends: CalendarEnds) -> Self {
+        Self { dropped_by_calendar: if ends.is_empty() { Vec::new() } else { vec![ends] }, ..Self::default() }
+    }
+
+    pub fn unnamed(ends: CalendarEnds) -> Self {
+        Self { unnamed_by_calendar: if ends.is_empty() { Vec::new() } else { vec![ends] }, ..Self::default() }
+    }
+
+    pub fn has_dropped(&self, span: EndRange) -> bool {
+        self.dropped.is_some_and(|ends| ends.meets(span)) || self.dropped_by_calendar.iter().any(|it| it.meet(span))
+    }
+
+    pub fn has_unnamed(&self, span: EndRange) -> bool {
+        self.unnamed.meet(span) || self.unnamed_by_calendar.iter().any(|ends| ends.meet(span))
+    }
+
     pub fn add_dropped(&mut self, ends: EndRange) {
         self.dropped = Some(self.dropped.map_or(ends, |dropped| dropped.merged(ends)));
     }
@@ -56,10 +84,22 @@ impl Losses {
         other.dropped.into_iter().for_each(|ends| self.add_dropped(ends));
         other.deleted.iter().for_each(|ends| self.deleted.add(ends));
         other.unnamed.iter().for_each(|ends| self.unnamed.add(ends));
+        for ends in &other.dropped_by_calendar {
+            if let Some(oldest) = push_bounded(&mut self.dropped_by_calendar, ends) {
+                self.add_dropped(oldest);
+            }
+        }
+        for ends in &other.unnamed_by_calendar {
+            if let Some(oldest) = push_bounded(&mut self.unnamed_by_calendar, ends) {
+                self.unnamed.add(oldest);
+            }
+        }
     }
 
     fn last_end(&self) -> Option<u64> {
-        self.deleted.iter().chain(self.unnamed.iter()).chain(self.dropped).map(|ends| ends.last).max()
+        let by_calendar = self.dropped_by_calendar.iter().chain(&self.unnamed_by_calendar).map(CalendarEnds::widest);
+        let ranges = self.deleted.iter().chain(self.unnamed.iter()).chain(self.dropped).chain(by_calendar);
+        ranges.map(|ends| ends.last).max()
     }
 }
 

@@ -6,6 +6,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::losses::Losses;
+use super::unsettled::ReservedPeriod;
+use crate::base::time::ClusterTime;
+use crate::log::command::CounterId;
+use crate::policy::calendar::Period;
 use crate::tables::accounts::{AccountClock, Book, EndRange, Tally};
 
 /// Beyond this many, the oldest count as dropped. Clients share their ends, unless overrides give them other calendars.
@@ -42,8 +46,11 @@ impl Successors {
 pub(super) struct PeriodEnds {
     /// By the end in seconds, like the next.
     ends: BTreeMap<u64, Successors>,
-    /// The number of counters above 0 that were running when the limit got accounts, and that have not become one.
-    pub unnamed: BTreeMap<u64, u64>,
+    /// The counters above 0 that were running when the limit got accounts, and that have not become one, as the wrapping sum of
+    /// their ids. Unlike a count, it cannot reach 0 by the adoption of other counters.
+    pub unnamed: BTreeMap<u64, u128>,
+    /// When a period with reservations last got this end in place of an estimated one.
+    corrected: BTreeMap<u64, ClusterTime>,
     /// The date of the latest closing that was applied; 0 if there is none. A settlement can still begin a period after it.
     closed_at: u64,
 }
@@ -61,10 +68,28 @@ impl PeriodEnds {
         is_unknown
     }
 
-    pub fn adopt(&mut self, end: u64) {
-        if let Some(count @ 2..) = self.unnamed.remove(&end) {
-            self.unnamed.insert(end, count - 1);
+    pub fn add_unnamed(&mut self, counter: CounterId, end: u64) {
+        let sum = self.unnamed.entry(end).or_default();
+        *sum = sum.wrapping_add(u128::from_le_bytes(counter.0));
+    }
+
+    pub fn adopt(&mut self, counter: CounterId, end: u64) {
+        let rest = self.unnamed.remove(&end).map(|sum| sum.wrapping_sub(u128::from_le_bytes(counter.0)));
+        self.unnamed.extend(rest.filter(|rest| *rest != 0).map(|rest| (end, rest)));
+    }
+
+    pub fn note_correction(&mut self, end: u64, now: ClusterTime) {
+        self.corrected.insert(end, now);
+        if self.corrected.len() > ENDS_MAX {
+            self.corrected.pop_first();
         }
+    }
+
+    /// The ends to which that of a reserved period may have been corrected.
+    pub fn corrections(&self, reserved: &ReservedPeriod, period: Period) -> impl Iterator<Item = u64> {
+        let &ReservedPeriod { end, reserved_at, .. } = reserved;
+        let near = self.corrected.range(end.saturating_sub(period.longest_seconds())..=period.last_end_like(end));
+        near.filter(move |(other, at)| reserved_at <= **at && period.ends_alike(end, **other)).map(|(other, _)| *other)
     }
 
     /// A period that had ended stays so. One that moves back ends at a date that only its account knows, so it counts as ended.

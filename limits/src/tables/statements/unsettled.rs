@@ -1,21 +1,28 @@
-//! The ends of the periods that reservations keep from becoming final. It is derived from the reservations.
+//! The periods that reservations keep from becoming final. It is derived from the reservations.
 
 use std::sync::Arc;
 
 use imbl::OrdMap;
 
 use crate::base::indexes::change_sum;
+use crate::base::time::ClusterTime;
 use crate::policy::PolicyId;
-use crate::tables::accounts::{Book, EndRange};
+use crate::tables::accounts::Book;
 
+/// The reservations of so long a time share an entry.
+const SHARED_NS: u64 = 60_000_000_000;
+
+/// A period as it was when a reservation was made in it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct ReservedPeriod {
-    policy: PolicyId,
-    /// In seconds, as it was when the reservation was made.
-    end: u64,
-    /// The revision of the policies at that time.
-    revision: u64,
-    limit: Arc<str>,
+pub(crate) struct ReservedPeriod {
+    pub policy: PolicyId,
+    /// In seconds. A correction or a leap of the date may have moved it since.
+    pub end: u64,
+    /// The revision of the policies.
+    pub revision: u64,
+    /// The index rounds it down.
+    pub reserved_at: ClusterTime,
+    pub limit: Arc<str>,
 }
 
 /// The number of charges in each. Clones share all entries that neither of them changes.
@@ -24,18 +31,17 @@ pub(crate) struct UnsettledPeriods(OrdMap<ReservedPeriod, u64>);
 
 impl UnsettledPeriods {
     /// Adds a charge, or removes it.
-    pub fn index(&mut self, policy: PolicyId, limit: &Arc<str>, end: u64, revision: u64, is_added: bool) {
-        change_sum(&mut self.0, ReservedPeriod { policy, end, revision, limit: Arc::clone(limit) }, 1, is_added);
+    pub fn index(&mut self, mut period: ReservedPeriod, is_added: bool) {
+        period.reserved_at.0 -= period.reserved_at.0 % SHARED_NS;
+        change_sum(&mut self.0, period, 1, is_added);
     }
 
-    /// Whether a limit with the name of this book has such a period, with its end among these.
-    pub fn has_any(&self, policy: PolicyId, book: &Book, ends: EndRange) -> bool {
-        let first = ReservedPeriod { policy, end: ends.first, revision: 0, limit: Arc::default() };
-        let periods = self.0.range(first..).map(|(period, _)| period).take_while(|period| period.policy == policy);
-        periods.filter(|period| period.limit == book.name).any(|period| {
-            let mut closings = book.closings().filter(|it| period.revision < it.revision && it.date < period.end);
-            ends.contains(period.end) || closings.any(|closing| ends.contains(closing.date))
-        })
+    /// Those of the limits with the name of this book, since it was opened.
+    pub fn of_book(&self, policy: PolicyId, book: &Book) -> impl Iterator<Item = &ReservedPeriod> {
+        let first = ReservedPeriod { policy, end: 0, revision: 0, reserved_at: ClusterTime(0), limit: Arc::default() };
+        let periods = self.0.range(first..).map(|(period, _)| period);
+        let of_policy = periods.take_while(move |period| period.policy == policy);
+        of_policy.filter(move |period| period.limit == book.name && period.revision >= book.revision())
     }
 
     pub fn first_end(&self) -> Option<u64> {

@@ -7,7 +7,7 @@ use super::stored::Head;
 use crate::base::date::Date;
 use crate::policy::calendar::{Bounds, Calendar};
 use crate::tables::accounts::closing::Return;
-use crate::tables::accounts::{AccountClock, Tally, placing};
+use crate::tables::accounts::{AccountClock, Book, Tally, placing};
 use crate::tables::algorithm::calendar_window;
 
 /// A step back of the date that has moved the newest period.
@@ -18,12 +18,34 @@ struct Move {
 }
 
 impl Account {
-    pub(super) fn follow_leaps(&mut self, calendar: &Calendar, clock: AccountClock<'_>) {
+    /// Gives the newest period the bounds that leaps of the date and the closings of its book have left it.
+    #[inline]
+    pub(super) fn follow_date(&mut self, book: &Book, calendar: &Calendar, clock: AccountClock<'_>) {
+        if clock.peaks.has_leaps() {
+            self.follow_leaps(book, calendar, clock);
+        }
+        // The third word keeps the calendar's end, from which later periods are estimated.
+        if let Some(closing) = self.closing_by(clock.latest_since(self.head().set_backs), book) {
+            self.stored.head_mut().newest.end = closing;
+        }
+    }
+
+    /// The closing that has ended the newest period, if the date has been as late as `latest`.
+    #[inline]
+    fn closing_by(&self, latest: u64, book: &Book) -> Option<u64> {
+        book.closing_of(Bounds { start: self.newest().start, end: self.newest().end }, self.head().set_backs, latest)
+    }
+
+    fn has_ended_by(&self, latest: u64, book: &Book) -> bool {
+        latest >= self.newest().end || self.closing_by(latest, book).is_some()
+    }
+
+    fn follow_leaps(&mut self, book: &Book, calendar: &Calendar, clock: AccountClock<'_>) {
         let (first, mut moves) = (self.head().set_backs, Vec::new());
         for leap in clock.peaks.leaps.iter().filter(|leap| leap.count >= first) {
-            self.undo_moves(&mut moves, leap.count);
+            self.undo_moves(&mut moves, leap.count, book);
             let newest = Bounds { start: self.newest().start, end: self.newest().end };
-            if leap.latest_since(self.head().set_backs) >= newest.end {
+            if self.has_ended_by(leap.latest_since(self.head().set_backs), book) {
                 break;
             }
             let is_ahead = clock.peaks.moves_back(leap, newest.start, calendar.period.longest_seconds());
@@ -41,15 +63,15 @@ impl Account {
                 (leap.count + 1, leap.at.after(Date::from_seconds(end.saturating_sub(leap.to)).0));
             self.end_word = calendar_window::with_end(self.end_word, end);
         }
-        self.undo_moves(&mut moves, u32::MAX);
+        self.undo_moves(&mut moves, u32::MAX, book);
         self.unmoved = moves.into_iter().next().map(|first| Box::new(first.before));
     }
 
     /// Undoes the moves from which the date had returned before the step back with this `count`, the latest first. A period
     /// that had ended by then stays where it is.
-    fn undo_moves(&mut self, moves: &mut Vec<Move>, count: u32) {
+    fn undo_moves(&mut self, moves: &mut Vec<Move>, count: u32, book: &Book) {
         while let Some(Move { before, .. }) =
-            moves.pop_if(|last| last.undone.is_some_and(|it| it.count <= count && it.latest < self.newest().end))
+            moves.pop_if(|last| last.undone.is_some_and(|it| it.count <= count && !self.has_ended_by(it.latest, book)))
         {
             (*self.stored.head_mut(), self.end_word) = before;
         }
