@@ -368,3 +368,11 @@ fn restore_marks_the_end_of_a_year_and_not_the_months_until_then() {
     let december = world.first_page().completeness(PeriodSpan::Ended { after, by }, None).unwrap();
     assert_eq!(december.lost, [Lost::Restored]);
 }
+
+#[test]
+fn reservation_from_a_backup_keeps_its_period_pending() {
+    let mut world = world(billed(vec![monthly()]));
+    world.hold_long(&tokens("a", 400));
+    world.restore_at(&world.bytes(), "2027-03-30T13:00:00Z");
+    assert_eq!(world.advance_to("2027-04-01T00:00:01Z").pending(MARCH), [Pending::NotFinal]);
+}

@@ -41,7 +41,10 @@ impl UnsettledPeriods {
         let first = ReservedPeriod { policy, end: 0, revision: 0, reserved_at: ClusterTime(0), limit: Arc::default() };
         let periods = self.0.range(first..).map(|(period, _)| period);
         let of_policy = periods.take_while(move |period| period.policy == policy);
-        of_policy.filter(move |period| period.limit == book.name && period.revision >= book.revision())
+        // A restore leaves the revision 0.
+        let is_since_opening =
+            move |period: &ReservedPeriod| period.revision == 0 || period.revision >= book.revision();
+        of_policy.filter(move |period| period.limit == book.name && is_since_opening(period))
     }
 
     pub fn first_end(&self) -> Option<u64> {
