@@ -1,6 +1,8 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use quorate_limits::Batch;
 use quorate_limits::feature_level::{LATEST, RESERVATIONS};
 
 use crate::{History, Violation};
@@ -8,31 +10,55 @@ use crate::{History, Violation};
 /// Long enough for several changes of each policy. Reservations stay in the model's lists, so longer ones are slower.
 const HISTORY_STEPS: u64 = 200;
 
+struct Finding {
+    seed: u64,
+    violation: Violation,
+    log: Vec<Batch>,
+}
+
 pub fn setting(name: &str, unless_set: u64) -> u64 {
     std::env::var(name).map_or(unless_set, |value| value.parse().unwrap())
 }
 
-fn first_violation(mut history: History) -> Option<(Violation, History)> {
-    let violation = (0..HISTORY_STEPS).find_map(|_| history.step().err())?;
-    Some((violation, history))
+/// Returns how many steps the model has checked. A panic is a violation too, so that a long run goes on.
+fn run(history: &mut History) -> Result<u64, Violation> {
+    let checked_steps = AssertUnwindSafe(|| {
+        for done in 0..HISTORY_STEPS {
+            history.step()?;
+            if !history.is_checked {
+                return Ok(done);
+            }
+        }
+        Ok(HISTORY_STEPS)
+    });
+    catch_unwind(checked_steps)
+        .unwrap_or_else(|_| Err(Violation { class: "a panic".to_owned(), detail: "see above".to_owned() }))
 }
 
-/// `STORIES` is how many violations it collects. It prints the shortest history of each class, and the log of the last.
+/// Prints every seed with a violation, then the shortest history of each class, and the log of the shortest of all.
 fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
-    let (first, steps) = (setting("FIRST", 0), setting("STEPS", steps));
-    let found = (first..first + steps.div_ceil(HISTORY_STEPS)).filter_map(|seed| {
+    let (mut seed, wanted, mut steps, mut count) = (setting("FIRST", 0), setting("STEPS", steps), 0, 0);
+    let mut shortest = BTreeMap::<String, Finding>::new();
+    while steps < wanted {
         let mut history = History::new(seed, LATEST);
         prepare(&mut history);
-        Some((seed, first_violation(history)?))
-    });
-    let mut found: Vec<_> = found.take(setting("STORIES", 1).try_into().unwrap()).collect();
-    let (count, mut classes, mut text) = (found.len(), BTreeSet::new(), String::new());
-    found.sort_by_key(|(_, (_, history))| history.log.len());
-    found.retain(|(_, (violation, _))| classes.insert(violation.class.clone()));
-    for batch in found.last().into_iter().flat_map(|(_, (_, history))| &history.log) {
+        match run(&mut history) {
+            Ok(checked) => steps += checked,
+            Err(violation) => {
+                println!("{what}, seed {seed}: {}", violation.class);
+                (steps, count) = (steps + HISTORY_STEPS, count + 1);
+                if shortest.get(&violation.class).is_none_or(|known| history.log.len() < known.log.len()) {
+                    shortest.insert(violation.class.clone(), Finding { seed, violation, log: history.log });
+                }
+            }
+        }
+        seed += 1;
+    }
+    let mut text = String::new();
+    for batch in shortest.values().map(|finding| &finding.log).min_by_key(|log| log.len()).into_iter().flatten() {
         writeln!(text, "{batch:?}").unwrap();
     }
-    for (seed, (violation, _)) in &found {
+    for Finding { seed, violation, .. } in shortest.values() {
         writeln!(text, "{violation}\nrepeat it with FIRST={seed} STEPS=1").unwrap();
     }
     assert!(count == 0, "{text}{count} violations");
@@ -73,7 +99,8 @@ fn defects_of_feature_level_2_are_found_in_random_histories() {
         "FixedWindow shared by overrides has too much left, at a check",
     ]);
     for seed in 0..5000 {
-        if let Some((violation, _)) = first_violation(History::new(seed, RESERVATIONS))
+        let mut history = History::new(seed, RESERVATIONS);
+        if let Some(violation) = (0..HISTORY_STEPS).find_map(|_| history.step().err())
             && wanted.remove(violation.class.as_str())
         {
             println!("figure: seed {seed} finds: {}", violation.class);

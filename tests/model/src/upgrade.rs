@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use quorate_limits::feature_level::{ACCOUNTS, LATEST};
 use quorate_limits::{
-    AccountPeriod, AccountPosition, Batch, Date, Part, PeriodSpan, PolicyName, Restore, StateMachine,
+    AccountPeriod, AccountPosition, Batch, Date, Part, PeriodSpan, PolicyName, ReservationCommand, Restore,
+    StateMachine,
 };
 
 use crate::History;
@@ -34,6 +35,27 @@ fn rows(machine: &StateMachine) -> BTreeMap<(AccountPosition, bool), Row> {
     rows
 }
 
+/// A node sends a report as an attempt until it has applied the raise, so the first one and its retry can differ.
+fn assert_retries_change_nothing(mut history: History, seed: u64) {
+    use ReservationCommand::{Attempt, Report};
+    // A share that is full at level 4 refuses more reports than at level 5.
+    if history.machine.settings().counters_max < 1000 {
+        return;
+    }
+    let ids = [3 * seed, 3 * seed + 1, 3 * seed + 2];
+    let earlier = ids.map(|id| history.fixed_report(id));
+    history.send(Attempt(earlier[0].clone()));
+    history.raise(LATEST);
+    let later = ids.map(|id| history.fixed_report(id));
+    history.send(Attempt(earlier[1].clone()));
+    history.send(Report(later[2].clone()));
+    let before = rows(&history.machine);
+    for retry in earlier.map(Attempt).into_iter().chain(later.map(Report)) {
+        history.send(retry.clone());
+        assert_eq!(rows(&history.machine), before, "after {retry:?}; repeat it with FIRST={seed} STEPS=1");
+    }
+}
+
 #[test]
 fn upgrade_and_restore_keep_use_balances_and_ended_periods_of_level_4() {
     let (first, mut compared) = (setting("FIRST", 0), 0);
@@ -57,6 +79,7 @@ fn upgrade_and_restore_keep_use_balances_and_ended_periods_of_level_4() {
         let restored = StateMachine::decode(&saved).unwrap().restore(&restore).unwrap();
         assert_eq!(rows(&restored), before, "after a restore; repeat it with FIRST={seed} STEPS=1");
         compared += before.len();
+        assert_retries_change_nothing(history, seed);
     }
     assert!(compared > 0 || setting("STEPS", 20_000) < 10 * HISTORY_STEPS, "no history had an account");
     println!("figure: {compared} periods of level 4 without a difference");

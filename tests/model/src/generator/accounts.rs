@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use quorate_limits::{AccountChange, AccountOptions, Algorithm, Consistency, Costs, Limit, Policy, Request, TOTAL_MAX};
 
-use super::{CLIENTS, Generator, PLANS};
+use super::{CLIENTS, Generator, PLANS, ZONES};
 use crate::SECOND;
 use crate::client_of;
 
-const UNITS: [&str; 2] = ["tokens", "usd"];
+pub const UNITS: [&str; 2] = ["tokens", "usd"];
 /// No limit has it.
 const OTHER_UNIT: &str = "tokns";
 
@@ -49,11 +49,7 @@ impl Generator {
     pub(super) fn change_accounting(&mut self, policy: &mut Policy) {
         let first = policy.limits[0].clone();
         match self.below(6) {
-            _ if self.happens_with_invoices(25) => {
-                // Limits are retired, and come back.
-                let name = if first.name == "one" { "first" } else { "one" };
-                limits_mut(policy).filter(|it| it.name == first.name).for_each(|it| name.clone_into(&mut it.name));
-            }
+            _ if self.happens_with_invoices(25) => rename_first_limit(policy),
             0 => {
                 let unit = self.unit(first.algorithm);
                 limits_mut(policy).filter(|it| it.name == first.name).for_each(|it| it.unit.clone_from(&unit));
@@ -63,6 +59,11 @@ impl Generator {
             3 => policy.options.accounts = None,
             _ => policy.options.accounts = self.account_options(),
         }
+    }
+
+    pub fn change_time_zone(&mut self, policy: &mut Policy) {
+        let zone = self.one_of(&ZONES);
+        limits_mut(policy).filter_map(|limit| limit.calendar.as_mut()).for_each(|it| it.time_zone = zone.into());
     }
 
     /// Costs for a request or a settlement: none, some that are 0, and some in a unit that no limit has.
@@ -143,8 +144,15 @@ fn limits_mut(policy: &mut Policy) -> impl Iterator<Item = &mut Limit> {
     policy.limits.iter_mut().chain(policy.overrides.iter_mut().flat_map(|inline| &mut inline.limits))
 }
 
+/// Retires its accounts. A second call brings them back.
+pub fn rename_first_limit(policy: &mut Policy) {
+    let before = policy.limits[0].name.clone();
+    let after = if before == "one" { "first" } else { "one" };
+    limits_mut(policy).filter(|it| it.name == before).for_each(|it| after.clone_into(&mut it.name));
+}
+
 /// A `Balance` needs accounts, and a leased policy has nothing that is billed.
-pub(super) fn make_valid(mut policy: Policy) -> Policy {
+pub fn make_valid(mut policy: Policy) -> Policy {
     if policy.limits.iter().any(|limit| limit.algorithm == Algorithm::Balance) {
         policy.options.accounts.get_or_insert_default();
     }

@@ -18,7 +18,7 @@ use quorate_limits::{
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
-use self::accounts::make_valid;
+pub use self::accounts::{UNITS, make_valid, rename_first_limit};
 use crate::SECOND;
 
 pub const LONGEST_WINDOW: u64 = 3600 * SECOND;

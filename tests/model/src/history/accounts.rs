@@ -1,8 +1,8 @@
 //! The commands of a history that have costs, or that change accounts.
 
 use quorate_limits::{
-    AccountCommand, AccountPosition, Attempt, ClusterTime, Command, Date, Matched, Outcome, Owner, PeriodSpan,
-    PolicyChange, ReservationCommand, ReservationId,
+    AccountCommand, AccountPosition, Attempt, ClusterTime, Command, Date, Outcome, Owner, PeriodSpan, PolicyChange,
+    Request, ReservationCommand, ReservationId,
 };
 
 use super::{DOMAIN, History};
@@ -71,13 +71,17 @@ impl History {
     fn report(&mut self) -> Option<ReservationCommand> {
         let earlier = self.recent(|memory| &memory.reports).filter(|_| self.generator.happens(45));
         let (id, request) = earlier.unwrap_or_else(|| (self.generator.below(REPORT_IDS), self.generator.report()));
-        let rules = self.machine.rules();
-        rules.policies().next()?;
-        let key = Some(rules.request_key("meter", DOMAIN, &id.to_string(), format!("{request:?}").as_bytes()));
-        let Matched { revision, charges, .. } = self.matched(&request);
+        self.machine.rules().policies().next()?;
+        let report = self.report_with_id(id, &request);
         self.memory.reports.push((id, request));
-        let attempt = Attempt { revision, charges, partial: false, key, reserve: None, owner: None };
-        Some(ReservationCommand::Report(Box::new(attempt)))
+        // A node that has not applied the raise of the feature level sends the older command.
+        let is_behind = self.generator.happens(25);
+        Some(if is_behind { ReservationCommand::Attempt(report) } else { ReservationCommand::Report(report) })
+    }
+
+    fn report_with_id(&mut self, id: u64, request: &Request) -> Box<Attempt> {
+        let key = self.machine.rules().request_key("meter", DOMAIN, &id.to_string(), format!("{request:?}").as_bytes());
+        Box::new(Attempt { key: Some(key), ..self.plain_attempt(request) })
     }
 
     /// Names some accounts of a policy, whether they are retired or not.
@@ -111,5 +115,25 @@ impl History {
         let checked = if self.is_checked { self.accounts.check_charged(&given) } else { Ok(()) };
         self.memory.charged.extend((!given.is_empty()).then_some(given));
         checked
+    }
+}
+
+/// For a test that raises the feature level between a report and its retries.
+#[cfg(test)]
+impl History {
+    /// The same report with this id whenever it is called, as the present feature level matches it.
+    pub(crate) fn fixed_report(&mut self, id: u64) -> Box<Attempt> {
+        let request = crate::Generator::new(id, DOMAIN, quorate_limits::feature_level::ACCOUNTS).report();
+        self.follow_rules();
+        self.rules[1] = self.machine.rules();
+        self.report_with_id(id, &request)
+    }
+
+    pub(crate) fn send(&mut self, command: ReservationCommand) {
+        self.apply(Some(command.into())).unwrap();
+    }
+
+    pub(crate) fn raise(&mut self, feature_level: u32) {
+        self.apply_parts(vec![quorate_limits::Part::RaiseFeatureLevel(feature_level)], None).unwrap();
     }
 }

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod plans;
+mod stories;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use quorate_limits::{
     StateMachine,
 };
 
+use self::stories::Story;
 use crate::adjusting::Adjusting;
 use crate::generator::{CLIENTS, Generator, PLANS};
 use crate::model::{Accounts, Checked, Model, Violation, ensure};
@@ -49,13 +51,15 @@ pub struct History {
     pub machine: StateMachine,
     /// Every batch so far.
     pub log: Vec<Batch>,
-    /// Whether the model follows. It cannot continue after a violation.
+    /// Whether the model follows. It cannot continue after a violation, and stops where it would no longer be exact.
     pub is_checked: bool,
     model: Model,
     accounts: Accounts,
     /// The percentage of commands that have to do with accounts.
     account_commands: u64,
     favours_plans: bool,
+    has_stories: bool,
+    story: Option<Story>,
     /// The last request that was matched against the present rules, for the model to check.
     last_match: Option<(Request, Matched)>,
     generator: Generator,
@@ -79,8 +83,9 @@ impl History {
         ];
         let (mut machine, first) = (StateMachine::default(), Batch { stamp: ClusterTime(0), parts });
         machine.apply(&first);
-        let (mut generator, model, memory) =
+        let (mut generator, mut model, memory) =
             (Generator::new(seed, DOMAIN, feature_level), Model::default(), Memory::default());
+        model.feature_level = feature_level;
         generator.vary_keys();
         Self {
             rules: [machine.rules(), machine.rules()],
@@ -91,6 +96,8 @@ impl History {
             accounts: Accounts::default(),
             account_commands: 5,
             favours_plans: false,
+            has_stories: false,
+            story: None,
             last_match: None,
             generator,
             memory,
@@ -104,7 +111,7 @@ impl History {
     /// From now on most policies have accounts, and more commands concern them.
     pub fn favour_accounts(&mut self) {
         self.generator.favour_accounts();
-        self.account_commands = 18;
+        (self.account_commands, self.has_stories) = (18, true);
     }
 
     /// Applies one random log entry. The class of a violation ends with the kind of this step.
@@ -115,6 +122,8 @@ impl History {
         }
         let (name, checked) = if self.changes_date() {
             ("a date", self.change_date())
+        } else if self.continues_story() {
+            self.play_scene()
         } else if self.favours_plans && self.generator.happens(85) {
             let (name, command) = self.plan_command().unzip();
             (name.unwrap_or("a tick"), self.check_match().and_then(|()| self.apply(command)))
@@ -127,6 +136,10 @@ impl History {
             let (name, command) = self.command();
             (name, self.check_match().and_then(|()| self.apply(command)))
         };
+        if !self.accounts.is_exact() {
+            self.is_checked = false;
+            return Ok(());
+        }
         let checked = checked.and_then(|()| self.read());
         checked.map_err(|Violation { class, detail }| Violation { class: format!("{class}, at {name}"), detail })
     }
@@ -354,6 +367,12 @@ impl History {
         self.memory.attempts.push((request, attempt.clone()));
         attempt.key.iter_mut().for_each(|key| key.fingerprint = u128::from(self.generator.happens(5)));
         attempt
+    }
+
+    /// One without any option.
+    fn plain_attempt(&mut self, request: &Request) -> Attempt {
+        let Matched { revision, charges, .. } = self.matched(request);
+        Attempt { revision, charges, partial: false, key: None, reserve: None, owner: None }
     }
 
     fn give_up(&mut self) -> Option<ReservationCommand> {

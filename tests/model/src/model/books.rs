@@ -140,9 +140,17 @@ impl Model {
     }
 
     /// Whether the figures of a line are not known here. After a step back of the date, a new account may begin with a later
-    /// period than its plain counter has.
+    /// period than its plain counter has. A report takes the keys that it lacks from the client's other accounts.
     pub(super) fn is_left_to_accounts(&self, line: &Line) -> bool {
-        self.was_account(line) || (line.has_accounts && line.period.is_some() && self.reached > self.today())
+        self.was_account(line)
+            || (line.has_accounts && line.period.is_some() && self.reached > self.today())
+            || (line.has_accounts && line.charge.is_report() && self.may_take_keys(line))
+    }
+
+    fn may_take_keys(&self, line: &Line) -> bool {
+        let named = line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).map_or(0, |keys| keys.iter().count());
+        named < self.remembered_keys(&self.policies[&line.key.0]).len()
+            && self.accounts.iter().any(|(policy, _)| *policy == line.key.0)
     }
 
     /// Checks that the state of a limit agrees with itself and with its policy.

@@ -90,7 +90,10 @@ impl Model {
 
     pub(super) fn note_date(&mut self) {
         self.reached = self.reached.max(self.today());
-        self.latest_date = if self.has_had_accounts { self.latest_date.max(self.reached) } else { self.reached };
+        if self.has_had_accounts {
+            self.seen_by_accounts = self.seen_by_accounts.max(self.today());
+        }
+        self.latest_date = self.seen_by_accounts.max(self.reached);
     }
 
     /// Follows the first entry of a new leader.

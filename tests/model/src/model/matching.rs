@@ -38,7 +38,7 @@ impl Model {
         sources.iter().try_for_each(|source| self.check_terms(source, &sources))
     }
 
-    /// Checks what a charge tells its accounts: its keys, which descriptor leads, and whether it repeats the costs.
+    /// Checks what a charge has for its accounts: its keys, which descriptor leads, and whether it repeats the costs.
     fn check_terms(&self, source: &Source<'_>, all: &[Source<'_>]) -> Checked {
         let Source { position, charge, descriptor, .. } = *source;
         let sharing = || all.iter().filter(|other| other.charge.counters == charge.counters);

@@ -62,6 +62,8 @@ type CounterKey = (PolicyId, CounterId);
 #[derive(Default)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Model {
+    /// It decides only how a report is remembered that is sent as an attempt.
+    pub feature_level: u32,
     now: u64,
     /// Those in force, and the deleted ones in `kept_until`.
     policies: BTreeMap<PolicyId, Policy>,
@@ -78,8 +80,10 @@ pub struct Model {
     offset: Option<i64>,
     is_confirmed: bool,
     /// The latest date in seconds that any account has seen, and the latest since the last leap: a step back by more than a day.
-    latest_date: u64,
+    seen_by_accounts: u64,
     reached: u64,
+    /// The later of the two.
+    latest_date: u64,
     /// Only [`Accounts`] knows that for certain.
     pub has_had_accounts: bool,
     /// For each leap, the new date and the date that was reached before it.

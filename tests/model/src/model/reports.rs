@@ -1,5 +1,6 @@
 //! Checks that a report with an id is billed once.
 
+use quorate_limits::feature_level::INVOICES;
 use quorate_limits::{Attempt, Charge, Decision, RequestKey, ReservationOutcome, Total};
 
 use super::{Checked, Model, ensure, unexpected};
@@ -26,6 +27,19 @@ impl Model {
         }
     }
 
+    /// Whether an attempt is a report with an id, from a node that is behind. If no limit applies to it, only its id shows that.
+    pub(super) fn is_report(&self, attempt: &Attempt, outcome: &ReservationOutcome) -> bool {
+        let Attempt { charges, partial: false, key: Some(key), reserve: None, .. } = attempt else { return false };
+        let is_retry = self.is_known(*key) || matches!(outcome, ReservationOutcome::AlreadyReported(_));
+        self.feature_level >= INVOICES
+            && (charges.iter().any(Charge::is_report) || (is_retry && charges.iter().all(|it| it.counters.is_empty())))
+    }
+
+    /// Whether a report must be recognized.
+    fn is_known(&self, key: RequestKey) -> bool {
+        self.reports.iter().any(|report| report.key == key && !report.may_be_gone && self.now < report.at + REMEMBERED)
+    }
+
     pub(super) fn report(&mut self, attempt: &Attempt, outcome: &ReservationOutcome) -> Checked {
         let (key, charges) = (attempt.key.unwrap(), &attempt.charges);
         let is_found = matches!(outcome, ReservationOutcome::AlreadyReported(_));
@@ -34,7 +48,7 @@ impl Model {
         }
         let earlier = || self.reports.iter().filter(|report| report.key.id == key.id);
         let same = || earlier().filter(|report| report.key.fingerprint == key.fingerprint);
-        let is_known = same().any(|report| !report.may_be_gone && self.now < report.at + REMEMBERED);
+        let is_known = self.is_known(key);
         let is_taken = |span: u64| earlier().any(|report| self.now < report.at + span);
         let detail = || format!("{outcome:?} for {key:?}");
         match outcome {

@@ -91,6 +91,9 @@ impl Model {
             _ => return unexpected(command, outcome),
         };
         let expected = match command {
+            ReservationCommand::Attempt(attempt) if self.is_report(attempt, outcome) => {
+                return self.report(attempt, outcome);
+            }
             ReservationCommand::Attempt(attempt) => return self.attempt(attempt, outcome),
             ReservationCommand::Report(attempt) => return self.report(attempt, outcome),
             ReservationCommand::Lease(lease) => {

@@ -20,6 +20,8 @@ use crate::client_of;
 pub const DOMAIN: &str = "default";
 /// Two minutes before a month ends in UTC, on a Sunday.
 pub const FIRST_DATE: &str = "2027-01-31T23:58:00Z";
+/// A longer step back of the date is a leap.
+pub const LEAP_NS: u64 = 86_400 * crate::SECOND;
 const RUN: Run = Run { boot: 1, name: 1 };
 /// Enough for the clients of a history, and few enough for a crowd to fill a share.
 const COUNTERS_MAX: u64 = 400;
@@ -39,6 +41,8 @@ pub struct Cluster {
     now: u64,
     offset_ns: i64,
     is_date_wrong: bool,
+    /// The latest date from which it was moved back, since it last leapt.
+    reached: Date,
     sequence: u64,
     /// Counts on after a restore, so that no id is used twice.
     last_id: u64,
@@ -72,6 +76,7 @@ impl Cluster {
             now: 0,
             offset_ns: Date::parse(FIRST_DATE).unwrap().offset_from(ClusterTime(0)),
             is_date_wrong: false,
+            reached: Date(0),
             sequence: 0,
             last_id: 0,
             proofs: BTreeMap::new(),
@@ -114,6 +119,11 @@ impl Cluster {
 
     pub fn now(&self) -> u64 {
         self.now
+    }
+
+    /// Whether the date was moved back by less than a leap, and has not caught up.
+    pub fn is_date_behind(&self) -> bool {
+        self.machine.last_date().is_some_and(|today| today < self.reached)
     }
 
     pub fn is_date_wrong(&self) -> bool {
@@ -250,6 +260,8 @@ impl Cluster {
                 self.apply(Vec::new());
             }
             Step::MoveDate(by_ns) => {
+                let today = self.machine.last_date().unwrap_or_default();
+                self.reached = if -by_ns > LEAP_NS.cast_signed() { Date(0) } else { self.reached.max(today) };
                 self.offset_ns += by_ns;
                 self.set_date(self.offset_ns);
             }

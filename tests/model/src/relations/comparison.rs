@@ -6,7 +6,7 @@ use quorate_limits::{Limit, Total};
 use super::Difference;
 use super::answer::{Answer, Quota};
 use super::author::named;
-use super::cluster::{Cluster, request_of, without_hits};
+use super::cluster::{Cluster, LEAP_NS, request_of, without_hits};
 use super::step::{Line, Step};
 use super::story::Asking;
 use crate::generator::{CLIENTS, PLANS};
@@ -26,6 +26,12 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
         }
         // A period that has moved back with the date is final once it has ended there.
         if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.ends_a_period_within(*span_ns)) {
+            return None;
+        }
+        // After a small step back, accounts skip the periods whose statements may have been complete. A leap marks those
+        // statements as lost for good, so the periods begin again.
+        if matches!(step, Step::DateGoesBack(by_ns) if *by_ns > LEAP_NS && first.is_date_behind() && level >= INVOICES)
+        {
             return None;
         }
         if is_missed(&first, &second, step) {

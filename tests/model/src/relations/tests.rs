@@ -1,8 +1,9 @@
-//! `FIRST` is the first seed, and `STEPS` the number of steps of all relations together. `STORIES` is how many differences a
-//! relation collects before it fails, and `LEVEL` the feature level.
+//! `FIRST` is the first seed, and `STEPS` the number of steps of all relations together. A relation names every seed with a
+//! difference, and shrinks the first `STORIES` of them. `LEVEL` is the feature level.
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::panic::catch_unwind;
 
 use quorate_limits::feature_level::{CLIENT_QUOTAS, LATEST};
 
@@ -52,9 +53,17 @@ impl fmt::Display for Finding {
 fn assert_holds(relation: Relation) {
     let (first, steps) = (setting("FIRST", 0), setting("STEPS", 125_000).div_ceil(RELATIONS));
     let level = setting("LEVEL", LATEST.into()).try_into().unwrap();
-    let findings = (first..first + steps.div_ceil(LINES as u64)).filter_map(|seed| Finding::of(relation, seed, level));
-    let mut findings: Vec<_> = findings.take(setting("STORIES", 1).try_into().unwrap()).collect();
-    let (count, mut outlines) = (findings.len(), BTreeSet::new());
+    let mut seeds = Vec::new();
+    for seed in first..first + steps.div_ceil(LINES as u64) {
+        // A panic counts as a difference, so that a long run goes on.
+        if catch_unwind(|| relation.difference(&relation.history(seed, level), level).is_some()).unwrap_or(true) {
+            println!("the relation {relation:?} differs for seed {seed}");
+            seeds.push(seed);
+        }
+    }
+    let shrunk = seeds.iter().take(setting("STORIES", 3).try_into().unwrap());
+    let mut findings: Vec<_> = shrunk.filter_map(|seed| Finding::of(relation, *seed, level)).collect();
+    let (count, mut outlines) = (seeds.len(), BTreeSet::new());
     findings.sort_by_key(|finding| finding.history.len());
     findings.retain(|finding| outlines.insert(finding.outline()));
     let stories: Vec<_> = findings.iter().map(Finding::to_string).collect();

@@ -150,8 +150,16 @@ impl Accounts {
         let mut has_forgotten = false;
         for (_, account) in self.all.extract_if(.., |id, account| account.policy == *policy && is_named(*id, account)) {
             has_forgotten |= !account.is_gone;
+            let statements = self.statements.entry(policy.clone()).or_default();
             for period in account.periods.iter().filter(|period| period.has_ended) {
-                self.statements.entry(policy.clone()).or_default().note_cause(Lost::Deleted, period.end);
+                statements.note_cause(Lost::Deleted, period.end);
+            }
+            if let Some(open) = account.open().filter(|open| open.end > 0 && open.amounts.total() > 0) {
+                let closing =
+                    model.books[&account.book].closes_at.filter(|date| open.start < *date && *date < open.end);
+                for end in closing.into_iter().chain([open.end]) {
+                    statements.note_deleted_use(&account.book.name, end);
+                }
             }
         }
         let books = || model.books.keys().filter(|book| model.policies[&book.policy].name == *policy);

@@ -1,11 +1,12 @@
 //! The figures of one period, and the limit that follows from the plans under which it was charged.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use quorate_limits::{Figures, Limit, ReservationId};
 
-/// More stints are merged, the oldest first.
-const STINTS_MAX: usize = 8;
+/// With 32 stints the state machine may lose the order of some charges. The model stops a little earlier.
+const MANY_STINTS: usize = 30;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
@@ -18,6 +19,8 @@ pub struct Plan {
 struct Stint {
     plan: u64,
     settled: u64,
+    /// What the latest correction downwards has taken from it.
+    cut: u64,
     /// The reservations that can still be settled, with what each has.
     reserved: BTreeMap<ReservationId, u64>,
 }
@@ -40,10 +43,11 @@ pub struct Amounts {
     is_balance: bool,
     /// Of everything before the stints.
     cover: Cover,
-    /// What the latest correction downwards has taken from the cover and from the rest, so that it can be undone.
+    /// What the latest correction downwards has taken from that cover and from the use beyond it, so that it can be undone.
     cut: Cover,
     cut_uncovered: u64,
     stints: Vec<Stint>,
+    has_had_many_stints: bool,
 }
 
 impl Plan {
@@ -118,6 +122,11 @@ impl Amounts {
         self.limit_by(self.settled_cover()).cast_signed() + self.granted - self.used_at_grant.cast_signed()
     }
 
+    /// Whether it has overage even if all reservations are cancelled.
+    pub fn has_settled_overage(&self) -> bool {
+        self.used.cast_signed() > self.base().max(0)
+    }
+
     /// Debt, or use without any allowance, is 100 %.
     pub fn percent(&self) -> u64 {
         match self.base() {
@@ -140,34 +149,35 @@ impl Amounts {
         Figures { limit, plan_limit: self.plan.limit, granted: self.granted, used: self.used, reserved }
     }
 
+    /// Whether the documentation still allows only one result.
+    pub fn is_exact(&self) -> bool {
+        !self.has_had_many_stints
+    }
+
     fn stint_under(&mut self, plan: u64) -> &mut Stint {
         if self.stints.last().is_none_or(|last| last.plan != plan) {
-            while self.stints.first().is_some_and(|oldest| oldest.reserved.is_empty()) {
-                let oldest = self.stints.remove(0);
-                self.cover = self.cover.after(oldest.plan, oldest.settled);
-            }
-            self.stints.push(Stint { plan, settled: 0, reserved: BTreeMap::new() });
-            if self.stints.len() > STINTS_MAX {
-                let (oldest, next) = (self.stints.remove(0), &mut self.stints[0]);
-                // Only reservations get the higher of the two plans.
-                self.cover = self.cover.after(oldest.plan, oldest.settled);
-                if next.plan < oldest.plan {
-                    self.cover = self.cover.after(next.plan, std::mem::take(&mut next.settled));
-                    next.plan = oldest.plan;
-                }
-                next.reserved.extend(oldest.reserved);
-            }
+            self.stints.push(Stint { plan, settled: 0, cut: 0, reserved: BTreeMap::new() });
+            self.sum_up_stints(1);
         }
+        self.has_had_many_stints |= self.stints.len() >= MANY_STINTS;
         self.stints.last_mut().unwrap()
     }
 
-    pub fn charge(&mut self, amount: u64) {
-        self.charge_under(self.plan.limit, amount);
+    /// Keeps only the stints since the oldest open reservation, and at least this many.
+    fn sum_up_stints(&mut self, least: usize) {
+        while self.stints.len() > least && self.stints[0].reserved.is_empty() {
+            let oldest = self.stints.remove(0);
+            self.cover = self.cover.after(oldest.plan, oldest.settled);
+            let uncut = Cover { covered: self.cover.covered + self.cut.covered, highest: self.cut.highest };
+            let Cover { covered, highest } = uncut.after(oldest.plan, oldest.cut);
+            self.cut = Cover { covered: covered - self.cover.covered, highest };
+            self.cut_uncovered += oldest.cut - (covered - uncut.covered);
+        }
     }
 
-    fn charge_under(&mut self, plan: u64, amount: u64) {
+    pub fn charge(&mut self, amount: u64) {
         if amount > 0 {
-            self.stint_under(plan).settled += amount;
+            self.stint_under(self.plan.limit).settled += amount;
             self.used += amount;
         }
     }
@@ -191,6 +201,7 @@ impl Amounts {
         let reserved = stint.reserved.remove(&id).unwrap();
         stint.settled += used.unwrap_or(reserved);
         self.used += used.unwrap_or(reserved);
+        self.sum_up_stints(1);
     }
 
     pub fn grant(&mut self, amount: i64) {
@@ -201,20 +212,40 @@ impl Amounts {
     }
 
     pub fn correct(&mut self, used: u64) {
-        if let Some(more) = used.checked_sub(self.used) {
-            let restored = self.cut.covered.min(more);
-            self.cut.covered -= restored;
-            self.charge_under(self.cut.highest, restored);
-            let uncovered = self.cut_uncovered.min(more - restored);
-            self.cut_uncovered -= uncovered;
-            self.charge_under(0, uncovered);
-            self.charge(more - restored - uncovered);
-        } else {
-            let (before, less) = (self.settled_cover(), self.used - used);
-            self.give_back(less);
-            self.cut = Cover { covered: before.covered - self.settled_cover().covered, ..before };
-            self.cut_uncovered = less.saturating_sub(self.cut.covered);
+        match used.cmp(&self.used) {
+            Ordering::Less => self.correct_downwards(self.used - used),
+            Ordering::Equal => {}
+            Ordering::Greater => self.correct_upwards(used - self.used),
         }
+    }
+
+    fn correct_downwards(&mut self, amount: u64) {
+        let (cover, stints) = (self.cover, self.stints.clone());
+        self.give_back(amount);
+        for (stint, before) in self.stints.iter_mut().zip(stints) {
+            stint.cut = before.settled - stint.settled;
+        }
+        let of_cover = amount - self.stints.iter().map(|stint| stint.cut).sum::<u64>();
+        self.cut = Cover { covered: cover.covered - self.cover.covered, ..cover };
+        self.cut_uncovered = of_cover.saturating_sub(self.cut.covered);
+    }
+
+    /// First puts back what the latest correction downwards has taken, each amount in its place.
+    fn correct_upwards(&mut self, amount: u64) {
+        self.sum_up_stints(0);
+        let mut rest = amount;
+        let mut restore = |cut: &mut u64| {
+            let restored = rest.min(*cut);
+            (*cut, rest) = (*cut - restored, rest - restored);
+            restored
+        };
+        self.cover = self.cover.after(self.cut.highest, restore(&mut self.cut.covered));
+        restore(&mut self.cut_uncovered);
+        for stint in &mut self.stints {
+            stint.settled += restore(&mut stint.cut);
+        }
+        self.stint_under(self.plan.limit).settled += rest;
+        self.used += amount;
     }
 
     /// Takes back what was charged last.

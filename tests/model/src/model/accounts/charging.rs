@@ -90,6 +90,9 @@ impl Accounts {
             } else if decision.admitted && !uncharged.contains(&first.key.0) {
                 if own.iter().any(|(line, _)| line.amount < 0) {
                     self.doubt_refunds(id);
+                    self.unbilled.forget_running(id, model);
+                } else if amount > 0 && reservation.is_none() && !model.is_memory_short {
+                    self.unbilled.note(model, first, own[own.len() - 1].1);
                 }
                 if is_charged {
                     self.note_plain(model, first.key);
@@ -191,6 +194,7 @@ impl Accounts {
             let is_right = is_skipped == is_account || model.awaits_date(&line.charge);
             ensure(is_right, "a reset does not say which limits it skips", || format!("{outcome:?}"))?;
             self.doubt_refunds(line.key.1);
+            self.unbilled.forget_running(line.key.1, model);
         }
         Ok(())
     }

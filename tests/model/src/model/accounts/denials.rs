@@ -1,4 +1,4 @@
-//! What a denied request changes: nothing, unless it cuts a client off, changes a plan, or finds a running counter.
+//! What a denied request changes: nothing, unless it cuts a client off, changes its keys or plan, or finds a running counter.
 
 use quorate_limits::LimitState;
 
@@ -21,11 +21,13 @@ impl Accounts {
         let running = counters.iter().filter(|own| self.is_adopted(model, own)).map(|own| own[0].0);
         let running: Vec<&Line> = running.collect();
         let writes = !running.is_empty()
-            || counters.iter().any(|own| self.changes_plan(model, own[0].0) || self.cuts_off(model, own, is_partial));
+            || counters.iter().any(|own| self.changes_terms(model, own[0].0) || self.cuts_off(model, own, is_partial));
         if let Some(said) = self.denial_is_said_to_write.take() {
             // A node that denies by itself must miss nothing. A full share may have refused an account.
             let is_right = said == writes || (said && model.is_memory_short);
-            ensure(is_right, "a node cannot tell whether a denial needs the log", || format!("{said}, not {writes}"))?;
+            ensure(is_right, "a node is wrong about whether a denial needs the log", || {
+                format!("{said}, not {writes}")
+            })?;
         }
         for own in counters.iter().filter(|_| writes) {
             let (line, state) = own[0];
@@ -54,11 +56,11 @@ impl Accounts {
         line.has_accounts && self.account(id).is_none() && self.inherited(id, state, 0) > 0 && has_room
     }
 
-    fn changes_plan(&self, model: &Model, line: &Line) -> bool {
+    fn changes_terms(&self, model: &Model, line: &Line) -> bool {
         let terms = self.terms(model, line, Sender::Check);
         // An account whose period has ended stores only the keys.
         self.account(line.key.1)
-            .is_some_and(|it| it.plan(model) != terms.plan && (it.open().is_some() || it.keys != terms.keys))
+            .is_some_and(|it| it.keys != terms.keys || (it.open().is_some() && it.plan(model) != terms.plan))
     }
 
     /// Whether the denial is due an event of this account.
@@ -76,5 +78,5 @@ impl Accounts {
 /// What a request needed of an account that has denied it; `None` if this one has not.
 fn lacking(model: &Model, own: &Stated<'_>, is_partial: bool) -> Option<u64> {
     let exceeded = (0..own.len()).filter(|at| own[*at].1.exceeded && own[*at].0.is_enforced);
-    exceeded.map(|at| if is_partial { 1 } else { needed(model, &own[..=at], false) }).max()
+    exceeded.map(|at| needed(model, &own[..=at], is_partial)).max()
 }

@@ -29,7 +29,10 @@ impl Accounts {
                 let policy = &model.policies[&account.book.policy];
                 let now = AccountPeriod { is_retired: false, ..account.show(model, period) };
                 let AccountPeriod { limit, used, reserved, is_final, .. } = event.period;
-                let between = AccountPeriod { limit, used, reserved, is_final, ..now.clone() };
+                let mut between = AccountPeriod { limit, used, reserved, is_final, ..now.clone() };
+                if let Some(terms) = between.terms.as_mut().filter(|_| period.has_ended && period.had_soft_overage) {
+                    terms.soft = period.amounts.plan.soft || event.period.overage() > 0;
+                }
                 (event.threshold, event.is_denied) == (due.threshold, due.is_denied)
                     && (&event.policy, &event.domain) == (&policy.name.name, &policy.domain)
                     && event.period == if is_one_change { now } else { between }

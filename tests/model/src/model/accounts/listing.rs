@@ -82,6 +82,11 @@ impl Listing {
         all.any(|it| (it.start.seconds(), it.end.map_or(0, Date::seconds)) == (period.start, period.end))
     }
 
+    pub fn has_start(&self, id: CounterId, start: u64) -> bool {
+        let mut all = self.accounts.get(&id).into_iter().flat_map(|listed| listed.ended.iter().chain(&listed.open));
+        all.any(|it| it.start.seconds() == start)
+    }
+
     /// In seconds, with the end 0 for a `Balance`.
     pub fn open_bounds(&self, id: CounterId) -> Result<(u64, u64), Violation> {
         let bounds = self.open(id).map(|open| (open.start.seconds(), open.end.map_or(0, Date::seconds)));
@@ -100,7 +105,7 @@ impl Account {
         let Figures { limit, plan_limit, granted, used, reserved } = period.amounts.figures();
         let keys = if period.has_ended { &period.last_keys } else { &self.keys };
         let keys = keys.as_ref().and_then(|all| AccountKeys::of(all.iter().map(|(key, it)| (&**key, &**it))));
-        let (soft, used_at_grant) = (period.amounts.plan.soft, period.amounts.used_at_grant);
+        let (soft, used_at_grant) = (period.is_shown_as_soft(), period.amounts.used_at_grant);
         AccountPeriod {
             client: self.client_keys().into(),
             name: self.book.name.as_str().into(),

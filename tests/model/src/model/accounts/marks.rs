@@ -52,6 +52,12 @@ impl Marks {
         self.low.arm(amounts.percent());
     }
 
+    /// A client that has just paid gets no warning, unless it still has nothing left.
+    pub fn skip_warnings(&mut self, amounts: &Amounts) {
+        let mark = self.present(amounts);
+        mark.announced = mark.announced.max(amounts.percent().min(99));
+    }
+
     /// The thresholds that get an event now.
     pub fn announce(&mut self, amounts: &Amounts, thresholds: &[u16]) -> Vec<u16> {
         let mark = self.present(amounts);

@@ -18,6 +18,7 @@ mod settling;
 mod statements;
 mod states;
 mod trail;
+mod unbilled;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,8 +30,10 @@ use quorate_limits::{
 use self::events::Due;
 use self::listing::Listing;
 use self::period::Period;
+use self::plans::Remembered;
 use self::settling::Part;
-use self::statements::Statements;
+use self::statements::{MovedEnds, Statements};
+use self::unbilled::Unbilled;
 use super::books::Book;
 use super::precedence::Keys;
 use super::{Checked, CounterKey, Model, ensure};
@@ -45,6 +48,8 @@ struct Account {
     client: Vec<String>,
     /// The keys that it remembers; `None` if it is unsure of them.
     keys: Option<Keys>,
+    /// The revision of its policy when a request last gave it keys.
+    keys_revision: u64,
     /// The oldest first. Only the last one can be open.
     periods: Vec<Period>,
     /// That of its first period.
@@ -67,7 +72,11 @@ pub struct Accounts {
     plain: BTreeSet<CounterId>,
     with_plain_counters: BTreeSet<PolicyName>,
     /// What the accounts remembered before the present command.
-    keys_before: BTreeMap<CounterId, Keys>,
+    keys_before: BTreeMap<CounterId, Remembered>,
+    /// Of the policies in force.
+    revisions: BTreeMap<PolicyId, u64>,
+    unbilled: Unbilled,
+    moved_ends: MovedEnds,
     reservations: BTreeMap<ReservationId, Vec<Part>>,
     /// The adjustments, by policy and id.
     trail: BTreeMap<(PolicyId, String), trail::Entry>,
@@ -141,6 +150,11 @@ impl Accounts {
         self.all.is_empty() && self.reservations.is_empty()
     }
 
+    /// False once a period has had so many plans during its reservations that its figures are only bounded.
+    pub fn is_exact(&self) -> bool {
+        self.all.values().flat_map(|account| &account.periods).all(|period| period.amounts.is_exact())
+    }
+
     pub fn has_had_any(&self) -> bool {
         self.periods > 0
     }
@@ -149,11 +163,13 @@ impl Accounts {
     pub fn follow(&mut self, model: &Model, machine: &StateMachine, applied: Option<(&Command, &Outcome)>) -> Checked {
         self.names.extend(model.policies.values().map(|policy| policy.name.clone()));
         self.listing = Listing::read(machine, &self.names)?;
+        self.revisions = machine.rules().policies().map(|(id, _, revision, _)| (id, revision)).collect();
         self.follow_policies(model)?;
+        self.unbilled.follow(model);
         self.follow_date(model)?;
+        self.pass_keys_on(model);
         self.follow_plans(model);
         if let Some((command, outcome)) = applied {
-            self.note_keys_before();
             self.apply(model, command, outcome)?;
         }
         self.follow_reservations(model)?;
@@ -192,7 +208,7 @@ impl Accounts {
                 Outcome::CountersFull(policy),
             ) => self.refused(model, &attempt.charges, *policy),
             (
-                Command::Reservation(ReservationCommand::Report(attempt)),
+                Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)),
                 Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)),
             ) => self.repeated(model, &attempt.charges, decision),
             (
@@ -273,6 +289,7 @@ impl Accounts {
         let (at, period) = account.periods.iter_mut().enumerate().find(|(_, period)| period.serial == serial)?;
         period.marks.follow_plan(&period.amounts);
         let result = change(period);
+        period.had_soft_overage |= period.end > 0 && period.amounts.plan.soft && period.amounts.has_settled_overage();
         period.is_late |= at < too_old;
         let reached = period.marks.announce(&period.amounts, thresholds).into_iter();
         self.due.extend(reached.map(|threshold| Due { counter: id, serial, threshold, is_denied: false }));

@@ -1,6 +1,6 @@
 //! One period of an account.
 
-use quorate_limits::{AccountChange, AccountPeriod, Calendar};
+use quorate_limits::{AccountChange, AccountPeriod, Calendar, Figures};
 
 use super::amounts::Amounts;
 use super::marks::Marks;
@@ -30,6 +30,8 @@ pub struct Period {
     pub last_keys: Option<Keys>,
     pub amounts: Amounts,
     pub marks: Marks,
+    /// Whether it has had overage under a soft plan.
+    pub had_soft_overage: bool,
     /// Whether it has taken over a count from before there were accounts.
     pub is_inherited: bool,
     /// Whether a reservation of it ended when it was too old to be kept, and no period has begun since.
@@ -42,6 +44,13 @@ pub struct Period {
 impl Period {
     pub fn is_final(&self) -> bool {
         self.has_ended && !self.amounts.can_be_settled()
+    }
+
+    /// Sellers bill the overage of a soft plan, also if the client has left that plan since.
+    pub fn is_shown_as_soft(&self) -> bool {
+        let Figures { limit, granted, used, .. } = self.amounts.figures();
+        let has_overage = used > limit.saturating_add_signed(granted);
+        self.amounts.plan.soft || (self.has_ended && self.had_soft_overage && has_overage)
     }
 
     /// Once the date has reached its end it stays ended.
@@ -61,6 +70,9 @@ impl Period {
         }
         if arms {
             self.marks.arm(&self.amounts);
+        }
+        if matches!(change, AccountChange::Grant(1..)) {
+            self.marks.skip_warnings(&self.amounts);
         }
     }
 }

@@ -28,7 +28,7 @@ pub fn seconds(length: Length) -> (u64, u64) {
 }
 
 /// How far two time zones can be apart at the end of the same period.
-fn zone_difference(length: Length) -> u64 {
+pub fn zone_difference(length: Length) -> u64 {
     match length {
         Length::Minute => 0,
         Length::Hour => HOUR / 2,
@@ -74,17 +74,14 @@ impl Account {
     }
 
     /// Ends the newest period if the date has reached its end, or the date at which its retired limit closes.
-    fn reach(&mut self, model: &Model, is_listed: impl Fn(&Period) -> bool) {
+    fn reach(&mut self, model: &Model) {
         let (life, newest) = (&model.books[&self.book], self.periods.last_mut().unwrap());
         let latest = newest.latest_date.max(model.today());
         if !newest.has_ended {
             newest.last_keys.clone_from(&self.keys);
         }
         let is_within = |date: &u64| !newest.has_ended && newest.start < *date && *date < newest.end && *date <= latest;
-        // Only after a leap can a period meet an earlier closing.
-        let is_met = |end: &u64| !model.leaps.is_empty() && is_listed(&Period { end: *end, ..newest.clone() });
-        let earlier = life.closed_at.iter().copied().filter(is_met);
-        if let Some(end) = earlier.chain(life.closes_at).filter(is_within).min() {
+        if let Some(end) = life.closes_at.filter(is_within) {
             (newest.end, newest.calendar, newest.has_ended, self.is_closed) = (end, None, true, true);
             newest.ends_at.0 = 0;
         }
@@ -117,6 +114,7 @@ impl Accounts {
             policy: model.policies[&line.key.0].name.clone(),
             client: line.client(),
             keys: terms.keys.clone(),
+            keys_revision: self.revisions[&line.key.0],
             periods: Vec::new(),
             first_serial: self.periods + 1,
             keep: options(model, line.key.0).map_or(0, |options| options.keep_periods.into()),
@@ -124,6 +122,9 @@ impl Accounts {
             may_be_gone: false,
             is_gone: false,
         };
+        if inherited > 0 {
+            self.unbilled.forget_running(id, model);
+        }
         self.all.insert(id, account);
         let amounts = Amounts::new(terms.plan, terms.calendar.is_none(), inherited);
         self.begin(model, id, Some(terms), Period { amounts, is_inherited, ..Period::default() })
@@ -190,6 +191,9 @@ impl Accounts {
         ensure(is_right, "an open period changes its bounds", || format!("{start} to {end}: {open:?}"))?;
         open.end = end;
         note_end(open, model);
+        if open.amounts.can_be_settled() {
+            self.moved_ends.note_correction(&account.policy, &account.book, end, model.now);
+        }
         Ok(())
     }
 
@@ -202,11 +206,17 @@ impl Accounts {
         // A correction by up to a minute is no return.
         let offset = std::mem::replace(&mut self.offset, model.offset);
         let is_set_ahead = offset.map(|offset| offset + (60 * SECOND).cast_signed()) < model.offset;
+        if is_set_back || is_set_ahead {
+            self.moved_ends.last_jump = model.now;
+        }
+        if offset != model.offset {
+            self.unbilled.doubt_running(before.min(today));
+        }
         for (id, account) in self.all.iter_mut().filter(|(_, account)| !account.is_gone) {
             let newest = account.newest_mut();
             // By the date that has returned, the account may have been idle for long enough to go.
             let is_back = |(date, earlier): &(u64, Period)| {
-                today + 120 > *date && (self.listing.has(*id, earlier) || self.listing.lacks(*id))
+                today + 120 > *date && (self.listing.has_start(*id, earlier.start) || self.listing.lacks(*id))
             };
             if let Some(at) = newest.before_moves.iter().position(is_back).filter(|_| !newest.has_ended && is_set_ahead)
             {
@@ -214,7 +224,7 @@ impl Accounts {
                     newest.before_moves.split_off(at).remove(0).1;
                 *newest = Period { start, end, calendar, ends_at, latest_date, ..newest.clone() };
             }
-            account.reach(model, |period| self.listing.has(*id, period));
+            account.reach(model);
             if !is_set_back || account.book.period.is_none() || account.open().is_none() {
                 continue;
             }

@@ -5,13 +5,26 @@ use quorate_limits::{Calendar, CounterId};
 use super::amounts::Plan;
 use super::{Account, Accounts};
 use crate::model::Model;
+use crate::model::books::Book;
 use crate::model::decisions::Line;
 use crate::model::precedence::{Keys, Selected, bounded, keys_of};
+
+/// Keys up to this encoded length need no more memory.
+const PREPAID_KEY_BYTES: usize = 32;
+
+/// The keys of an account, and the revision of its policy at the request that gave them.
+#[derive(Clone)]
+pub struct Remembered {
+    keys: Option<Keys>,
+    revision: u64,
+}
 
 /// Under what a request reaches one account.
 pub struct RequestTerms {
     /// What the account remembers afterwards; `None` if it is unsure.
     pub keys: Option<Keys>,
+    /// False if the account is unsure, and the request has no keys either.
+    gives_keys: bool,
     pub plan: Plan,
     pub calendar: Option<Calendar>,
     /// Whether the request has brought the bounds of that calendar's present period.
@@ -61,8 +74,14 @@ impl Accounts {
     }
 
     pub(super) fn terms(&self, model: &Model, line: &Line, sender: Sender) -> RequestTerms {
+        let terms = self.terms_with_room(model, line, sender);
+        RequestTerms { keys: terms.keys.filter(|keys| !self.lacks_room_for(model, line.key.1, keys)), ..terms }
+    }
+
+    fn terms_with_room(&self, model: &Model, line: &Line, sender: Sender) -> RequestTerms {
         let own = RequestTerms {
             keys: line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).map(keys_of),
+            gives_keys: line.terms.is_some(),
             plan: Plan::of(&line.limit),
             calendar: line.limit.calendar.clone(),
             has_bounds: true,
@@ -85,31 +104,81 @@ impl Accounts {
         };
         let Some(Selected { limit, .. }) = model.select(&account.book, &account.client, keys.as_ref()) else {
             let calendar = account.newest().calendar.clone();
-            return RequestTerms { keys, plan: stored.plan, has_bounds: calendar == own.calendar, calendar };
+            let (gives_keys, has_bounds) = (keys.is_some(), calendar == own.calendar);
+            return RequestTerms { keys, gives_keys, plan: stored.plan, calendar, has_bounds };
         };
         let (plan, has_bounds) = (stored.under(Plan::of(&limit)), limit.calendar == own.calendar);
-        RequestTerms { keys, plan, calendar: limit.calendar, has_bounds }
+        RequestTerms { gives_keys: keys.is_some(), keys, plan, calendar: limit.calendar, has_bounds }
     }
 
-    /// A limit that was added takes the keys that a report or an adjustment lacks from the client's other accounts.
+    /// A limit that was added or renamed takes the keys that a report or an adjustment lacks from the client's other accounts.
     fn terms_of_new_account(&self, model: &Model, line: &Line, own: RequestTerms) -> RequestTerms {
-        let remembered = line.charge.counters.iter().find_map(|id| self.keys_before.get(id));
+        let (book, client) = (model.book_of(line).unwrap(), line.client());
+        let remembered = self.latest_keys(model, &book, &client).and_then(|latest| latest.keys);
         let Some((remembered, named)) = remembered.zip(own.keys.clone()) else { return own };
-        let keys = bounded(remembered.clone().into_iter().chain(named).collect());
-        let book = model.book_of(line).unwrap();
-        let selected = keys.as_ref().and_then(|keys| model.select(&book, &line.client(), Some(keys)));
-        RequestTerms { plan: selected.map_or(own.plan, |selected| Plan::of(&selected.limit)), keys, ..own }
+        let keys = bounded(remembered.into_iter().chain(named).collect());
+        let Some(Selected { limit, .. }) = keys.as_ref().and_then(|keys| model.select(&book, &client, Some(keys)))
+        else {
+            return RequestTerms { keys, ..own };
+        };
+        let (plan, has_bounds) = (Plan::of(&limit), limit.calendar == own.calendar);
+        RequestTerms { keys, plan, calendar: limit.calendar, has_bounds, ..own }
     }
 
-    pub(super) fn note_keys_before(&mut self) {
+    /// What the latest request of a client has left in its accounts with other limits, retired or not.
+    fn latest_keys(&self, model: &Model, book: &Book, client: &[String]) -> Option<Remembered> {
+        let named = || book.keys.iter().zip(client);
+        let is_of_client = |other: &Account| {
+            other.book.policy == book.policy
+                && other.book != *book
+                && other.book.keys.iter().zip(&other.client).all(|entry| named().any(|own| own == entry))
+        };
+        let others = self.keys_before.iter().filter(|(id, _)| self.all.get(id).is_some_and(is_of_client));
+        let mut latest = others.map(|(_, it)| it).rev().max_by_key(|it| (it.revision, it.keys.is_some()))?.clone();
+        let addresses = &model.policies[&book.policy].options.addresses;
+        if let Some(keys) = &mut latest.keys {
+            keys.retain(|key, _| !book.keys.contains(key) || addresses.iter().any(|address| address.key == *key));
+        }
+        Some(latest)
+    }
+
+    /// An account whose limit has come back gets the keys that its client has sent meanwhile.
+    pub(super) fn pass_keys_on(&mut self, model: &Model) {
+        self.note_keys_before();
+        let present = self.all.iter().filter(|(_, it)| !it.is_gone && !model.books[&it.book].is_retired());
+        let newer = present.filter_map(|(id, account)| {
+            let latest = self.latest_keys(model, &account.book, &account.client)?;
+            (latest.revision > account.keys_revision && latest.keys.is_some()).then_some((*id, latest))
+        });
+        for (id, latest) in newer.collect::<Vec<_>>() {
+            let account = self.all.get_mut(&id).unwrap();
+            (account.keys, account.keys_revision) = (latest.keys.clone(), latest.revision);
+            self.keys_before.insert(id, latest);
+        }
+    }
+
+    fn note_keys_before(&mut self) {
         let listed = self.all.iter().filter(|(_, account)| !account.is_gone);
-        self.keys_before = listed.filter_map(|(id, account)| Some((*id, account.keys.clone()?))).collect();
+        self.keys_before =
+            listed.map(|(id, it)| (*id, Remembered { keys: it.keys.clone(), revision: it.keys_revision })).collect();
+    }
+
+    /// While memory is short, an account may be unable to remember new keys that are long.
+    fn lacks_room_for(&self, model: &Model, id: CounterId, keys: &Keys) -> bool {
+        let encoded = |text: &String| text.len() + text.len().to_string().len() + 1;
+        model.is_memory_short
+            && keys.iter().map(|(key, value)| encoded(key) + encoded(value)).sum::<usize>() > PREPAID_KEY_BYTES
+            && self.keys_before.get(&id).is_some_and(|before| before.keys.as_ref() != Some(keys))
+            && self.listing.open(id).and_then(|open| open.terms.as_ref()).is_some_and(|terms| terms.keys.is_none())
     }
 
     /// Stores the keys in an account that exists, and the plan if its period is open. Returns the serial of that period.
     pub(super) fn remember(&mut self, id: CounterId, terms: &RequestTerms) -> Option<u64> {
         let account = self.all.get_mut(&id).filter(|account| !account.is_gone)?;
         account.keys.clone_from(&terms.keys);
+        if terms.gives_keys {
+            account.keys_revision = self.revisions[&account.book.policy];
+        }
         let open = Some(account.newest_mut()).filter(|period| !period.has_ended)?;
         open.amounts.follow(terms.plan);
         Some(open.serial)

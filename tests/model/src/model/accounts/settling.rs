@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_limits::{
-    Costs, CounterId, Enforcement, LimitState, OnExpiry, PolicyId, PolicyName, ReservationCommand, ReservationId,
+    Costs, CounterId, Enforcement, LimitState, OnExpiry, PolicyId, ReservationCommand, ReservationId,
     ReservationOutcome, Settled,
 };
 
-use super::statements::Selection;
+use super::statements::Origin;
 use super::{Account, Accounts};
 use crate::model::decisions::Line;
 use crate::model::{Checked, Model, Violation, ensure};
@@ -29,8 +29,7 @@ pub struct Part {
     unrefunded: (u64, u64),
     /// For a plain counter the end of its window, as long as the reservation is certain to count in it.
     window_end: Option<u64>,
-    /// The names of its policy and limit, and the end that its period had.
-    origin: (PolicyName, String, u64),
+    origin: Origin,
 }
 
 impl Part {
@@ -47,14 +46,18 @@ impl Part {
             is_refunded: false,
             unrefunded: (0, 0),
             window_end,
-            origin: (model.policies[&line.key.0].name.clone(), line.limit.name.clone(), window_end.unwrap_or(0)),
+            origin: Origin {
+                policy: model.policies[&line.key.0].name.clone(),
+                limit: line.limit.name.clone(),
+                end: window_end.unwrap_or(0),
+                at: model.now,
+            },
         }
     }
 
-    /// Whether it was made in a period of an account that a statement selects.
-    pub fn is_in(&self, policy: &PolicyName, selection: &Selection) -> bool {
-        let (own, name, end) = &self.origin;
-        self.serial.is_some() && own == policy && selection.has(name, *end)
+    /// `None` unless it was made in a period of an account.
+    pub fn origin(&self) -> Option<&Origin> {
+        self.serial.map(|_| &self.origin)
     }
 
     /// A lease that is not returned counts as used.

@@ -1,13 +1,15 @@
-//! Checks what a list of ended periods says about itself. Why it is pending is known exactly. A loss must be said if a row has
-//! gone, and may be said only if there was a cause.
+//! Checks what a list of ended periods says about itself. An open reservation and a missing row must be said. Any reason may be
+//! said only if there was a cause.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{AccountPage, AccountPeriod, Completeness, Date, Lost, Pending, PeriodSpan, PolicyName};
 
 use super::listing::invoiced;
-use super::period::Period;
+use super::settling::Part;
 use super::{Accounts, placing};
+use crate::SECOND;
+use crate::model::books::Book;
 use crate::model::{Checked, Model, ensure};
 
 /// How many complete statements of a policy are asked for again after each log entry.
@@ -15,7 +17,7 @@ const WATCHED_MAX: usize = 12;
 
 /// The periods that end after one date and by another, in seconds.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Selection {
+struct Selection {
     by: u64,
     after: u64,
     /// Of one limit, or of all.
@@ -29,18 +31,71 @@ pub struct Statements {
     rows: Vec<AccountPeriod>,
     /// Those that were listed once, and no longer are.
     missing: Vec<AccountPeriod>,
+    /// Where the open periods of deleted clients would have been listed.
+    deleted: BTreeSet<Selection>,
     complete: BTreeMap<Selection, Vec<AccountPeriod>>,
     /// For each reason that has had a cause, the first and the last end that it concerns.
     causes: BTreeMap<Lost, (u64, u64)>,
 }
 
-impl Selection {
-    fn around(row: &AccountPeriod) -> Self {
-        let by = row.end.unwrap().seconds();
-        Self { by, after: by - 1, name: Some(row.name.to_string()) }
+/// Where a reservation was made: the end in seconds that its period had, and the cluster time.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    pub policy: PolicyName,
+    pub limit: String,
+    pub end: u64,
+    pub at: u64,
+}
+
+/// The ends that periods may have got after a reservation was made in them. A list of all clients does not know which period
+/// has which reservation, so it may wait for more of them than it has to.
+#[derive(Default)]
+pub struct MovedEnds {
+    /// For each policy and limit, the dates at which it was to close.
+    closings: BTreeSet<(PolicyName, String, u64)>,
+    /// Each with the corrected end and the time of the correction, and how far an end can be corrected.
+    corrections: Vec<(Origin, u64)>,
+    /// The cluster time at which the date last leapt, or may have returned.
+    pub last_jump: u64,
+}
+
+impl MovedEnds {
+    pub fn note_correction(&mut self, policy: &PolicyName, book: &Book, end: u64, at: u64) {
+        let correction = Origin { policy: policy.clone(), limit: book.name.clone(), end, at };
+        self.corrections.push((correction, book.period.map_or(0, placing::zone_difference)));
     }
 
-    pub fn has(&self, name: &str, end: u64) -> bool {
+    /// Whether the period of a reservation may end in a span.
+    fn may_end_in(&self, model: &Model, origin: &Origin, selection: &Selection) -> bool {
+        let has = |end: u64| selection.has(&origin.limit, end);
+        let is_own = |policy: &PolicyName, limit: &String| *policy == origin.policy && *limit == origin.limit;
+        let is_made_by = |time: u64| origin.at <= time + 60 * SECOND;
+        let is_corrected = |(it, difference): &(Origin, u64)| {
+            is_own(&it.policy, &it.limit)
+                && it.end.abs_diff(origin.end) <= *difference
+                && is_made_by(it.at)
+                && has(it.end)
+        };
+        has(origin.end)
+            || self
+                .closings
+                .iter()
+                .any(|(policy, limit, date)| is_own(policy, limit) && *date < origin.end && has(*date))
+            || self.corrections.iter().any(is_corrected)
+            || (is_made_by(self.last_jump) && has(selection.by) && model.leaps.iter().any(|(to, _)| *to < selection.by))
+    }
+}
+
+impl Selection {
+    fn of(name: &str, end: u64) -> Self {
+        Self { by: end, after: end - 1, name: Some(name.to_owned()) }
+    }
+
+    fn around(row: &AccountPeriod) -> Self {
+        Self::of(&row.name, row.end.unwrap().seconds())
+    }
+
+    fn has(&self, name: &str, end: u64) -> bool {
         self.after < end && end <= self.by && self.name.as_ref().is_none_or(|own| own == name)
     }
 
@@ -58,6 +113,11 @@ impl Statements {
     pub fn note_cause(&mut self, reason: Lost, end: u64) {
         let (first, last) = self.causes.entry(reason).or_insert((end, end));
         (*first, *last) = (end.min(*first), end.max(*last));
+    }
+
+    pub fn note_deleted_use(&mut self, limit: &str, end: u64) {
+        self.note_cause(Lost::Deleted, end);
+        self.deleted.insert(Selection::of(limit, end));
     }
 
     fn follow(&mut self, rows: Vec<AccountPeriod>) {
@@ -104,6 +164,7 @@ impl Accounts {
         for (book, date) in model.books.iter().filter_map(|(book, life)| Some((book, life.closes_at?))) {
             let policy = &model.policies[&book.policy].name;
             self.statements.entry(policy.clone()).or_default();
+            self.moved_ends.closings.insert((policy.clone(), book.name.clone(), date));
             self.ends.insert((policy.clone(), date, placing::seconds(book.period.unwrap()).0));
         }
         for (policy, end, _) in self.ends.iter().filter(|(_, end, kept_for)| end + kept_for <= model.reached) {
@@ -135,6 +196,14 @@ impl Accounts {
             let is_said = !Selection::around(row).verdict(page).lost.is_empty();
             ensure(is_said, "a statement lacks a row and does not say so", || format!("{row:?}"))?;
         }
+        for selection in &statements.deleted {
+            let is_said = selection.verdict(page).lost.contains(&Lost::Deleted);
+            ensure(is_said, "a statement lacks the use of a deleted client", || format!("{selection:?}"))?;
+        }
+        for (book, end) in self.unbilled.ended(model, &page.policy().name) {
+            let is_said = !Selection::of(&book.name, end).verdict(page).lost.is_empty();
+            ensure(is_said, "a statement lacks use from a time without accounts", || format!("{book:?} at {end}"))?;
+        }
         let recent = [(0, 60), (0, 7200), (0, 40 * 86_400), (60, 60)].map(|(ahead, length)| {
             let by = model.reached / 60 * 60 + ahead;
             Selection { by, after: by.saturating_sub(length), name: None }
@@ -147,7 +216,10 @@ impl Accounts {
             self.check_pending(model, (&page.policy().name, &selection), &verdict)?;
             let has_cause = |reason: &Lost| match reason {
                 Lost::Restored => self.was_restored,
-                Lost::Unnamed => self.with_plain_counters.contains(&page.policy().name),
+                Lost::Unnamed => {
+                    self.with_plain_counters.contains(&page.policy().name)
+                        || selection.after < self.unbilled.lacked_accounts_until(&page.policy().name)
+                }
                 Lost::Dropped | Lost::Deleted | Lost::DateSetBack => statements.has_cause(model, &selection, *reason),
             };
             ensure(verdict.lost.iter().all(has_cause), "a statement reports a loss without a cause", detail)?;
@@ -175,13 +247,14 @@ impl Accounts {
         let is_early = selection.by > model.reached;
         ensure(said.contains(&Pending::NotEnded) == is_early, "a statement is wrong about the date", detail)?;
         let selected = own().flat_map(|it| it.periods.iter().filter(|period| selection.has(&it.book.name, period.end)));
-        let open: Vec<_> = selected.filter(|it| it.end <= model.reached && it.amounts.can_be_settled()).collect();
-        // A reservation outlasts its client, and remembers the end that its period had when it was made.
-        let is_possible =
-            !open.is_empty() || self.reservations.values().flatten().any(|part| part.is_in(policy, selection));
-        // No span with a period that has moved back is ever complete.
-        let is_moved = |it: &&Period| !it.before_moves.is_empty() && verdict.lost.contains(&Lost::DateSetBack);
-        let is_right = if said.contains(&Pending::NotFinal) { is_possible } else { open.iter().all(is_moved) };
+        let is_open = selected.filter(|it| it.end <= model.reached).any(|it| it.amounts.can_be_settled());
+        // A reservation outlasts its client and its limit.
+        let mut origins = self.reservations.values().flatten().filter_map(Part::origin);
+        let is_right = if said.contains(&Pending::NotFinal) {
+            is_open || origins.any(|it| it.policy == *policy && self.moved_ends.may_end_in(model, it, selection))
+        } else {
+            !is_open
+        };
         ensure(is_right, "a statement is wrong about reservations", detail)
     }
 }
