@@ -42,6 +42,10 @@ impl ModelCheck {
         self.model.set_date(offset);
     }
 
+    pub fn set_feature_level(&mut self, level: u32) {
+        self.model.feature_level = level;
+    }
+
     pub fn begin_term(&mut self) {
         self.model.begin_term();
     }

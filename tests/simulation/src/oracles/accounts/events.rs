@@ -72,8 +72,8 @@ impl ObservedEvents {
     fn add(&mut self, event: &Event) -> Result<(), String> {
         let Event { period, threshold, .. } = event;
         if event.is_denied {
-            let is_told = |other: &Event| other.threshold == 100 && is_after_same_grant(&other.period, period);
-            if *threshold != 100 || *period.name == *LIMITS[TOKENS].0 || self.events.iter().any(is_told) {
+            let is_announced = |other: &Event| other.threshold == 100 && is_after_same_grant(&other.period, period);
+            if *threshold != 100 || *period.name == *LIMITS[TOKENS].0 || self.events.iter().any(is_announced) {
                 return Err(format!(
                     "a denial is announced although the limit is soft, or the client knows: {event:?}"
                 ));
