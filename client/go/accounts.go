@@ -58,7 +58,7 @@ type EventBatch struct {
 }
 
 // Account returns a customer's open periods under a policy, given as namespace/name, or none if it
-// was never charged. They include Retired ones, which may have the name of a current limit. It needs
+// was never charged. A Retired period is included only if no current limit has its name. It needs
 // the admin port, or a data port that requires tokens.
 func (c *Client) Account(ctx context.Context, policy string, customer Descriptor) ([]Period, error) {
 	namespace, name, _ := strings.Cut(policy, "/")
@@ -80,10 +80,14 @@ func (c *Client) Account(ctx context.Context, policy string, customer Descriptor
 	if page.Adjustments == nil {
 		return nil, invalid("the keys do not name one customer of %s; give each countBy key", policy)
 	}
+	isCurrent := map[string]bool{} // by the name of the limit
+	for _, body := range page.Periods {
+		isCurrent[body.Name] = isCurrent[body.Name] || !body.Retired
+	}
 	periods := make([]Period, 0, len(page.Periods))
 	for _, body := range page.Periods {
 		// The first page has all periods of this customer. Retired ones with further keys belong to others.
-		if len(body.Client) <= len(customer) {
+		if len(body.Client) <= len(customer) && !(body.Retired && isCurrent[body.Name]) {
 			periods = append(periods, body.period())
 		}
 	}

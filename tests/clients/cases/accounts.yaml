@@ -111,7 +111,6 @@ cases:
   - {account: *account, expect: {periods: [{name: yearly, used: 7, retired: true}]}}
 
 - name: a retired period does not hide the current one of its name
-  except: [go]
   steps:
   - policy: *own
   - report: {domain: $key, hits: 7}

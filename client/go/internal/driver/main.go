@@ -113,7 +113,13 @@ func run(ctx context.Context, c call) (object, error) {
 		return settle(load[*quorate.Reservation](&reservations, c.Reservation), c)
 	case "account":
 		periods, err := client.Account(ctx, c.Policy, c.Key)
-		return object{"periods": each(periods, periodJSON)}, err
+		byName := object{}
+		for _, period := range periods {
+			if byName[period.Name] == nil { // The first one, as a search finds it.
+				byName[period.Name] = periodJSON(period)
+			}
+		}
+		return object{"periods": each(periods, periodJSON), "byName": byName}, err
 	case "events":
 		for batch, err := range client.Events(ctx, c.Namespace, c.After) {
 			if err != nil || len(batch.Events) > 0 {
