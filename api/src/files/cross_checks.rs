@@ -77,20 +77,13 @@ pub(super) fn ineffective<'a>(
     policy: &Policy,
     overrides: &[&'a QuotaOverride],
 ) -> Vec<(&'a QuotaOverride, FieldError)> {
-    let mut causes = BTreeMap::new();
-    for object in overrides {
-        let cause = match object.limits_in(policy) {
-            Err(misfit) => ("spec.limits", misfit.to_string()),
-            Ok(_) if may_overlap(&object.matches, &policy.matches) => continue,
-            Ok(_) => ("spec.match", "its conditions exclude those of the policy; change one of them".to_owned()),
-        };
-        causes.entry(cause).or_insert((*object, 0)).1 += 1;
-    }
+    let causes = by_cause(overrides, |object| match object.limits_in(policy) {
+        Err(misfit) => Some(FieldError::new("spec.limits", misfit.to_string())),
+        Ok(_) if may_overlap(&object.matches, &policy.matches) => None,
+        Ok(_) => Some(FieldError::new("spec.match", "its conditions exclude those of the policy; change one of them")),
+    });
     let name = policy_ref(&policy.name);
-    let warning = |((path, why), (first, count)): ((&str, String), (&'a QuotaOverride, usize))| {
-        (first, FieldError::new(path, format!("has no effect on {name}{}: {why}", and_others(count))))
-    };
-    causes.into_iter().map(warning).collect()
+    first_of_each(causes, |why, others| format!("has no effect on {name}{others}: {why}"))
 }
 
 /// The overrides of a policy that probably do not change its accounts as intended: the first one for each cause.
@@ -98,13 +91,8 @@ pub(super) fn about_accounts<'a>(
     policy: &Policy,
     overrides: &[&'a QuotaOverride],
 ) -> Vec<(&'a QuotaOverride, FieldError)> {
-    let mut causes = BTreeMap::new();
-    for object in overrides {
-        for FieldError { path, message } in override_account_warnings(object, policy) {
-            causes.entry((path, message)).or_insert((*object, 0)).1 += 1;
-        }
-    }
-    first_of_each(causes)
+    let causes = by_cause(overrides, |object| override_account_warnings(object, policy));
+    first_of_each(causes, |why, others| format!("{why}{others}"))
 }
 
 /// The overrides of a policy over which others take precedence. An inline override may hide thousands for some of their
@@ -129,15 +117,32 @@ pub(super) fn hidden<'a>(
             (*first, *count) = (min_by_key(*first, object, |it| &it.name), *count + 1);
         }
     }
-    first_of_each(causes)
+    first_of_each(causes, |why, others| format!("{why}{others}"))
 }
 
 /// For each path and message, the first override that has it, and the number of all that do.
 type Causes<'a> = BTreeMap<(String, String), (&'a QuotaOverride, usize)>;
 
-fn first_of_each(causes: Causes<'_>) -> Vec<(&QuotaOverride, FieldError)> {
-    let causes = causes.into_iter();
-    causes.map(|((path, why), (first, count))| (first, FieldError::new(path, why + &and_others(count)))).collect()
+fn by_cause<'a, Found: IntoIterator<Item = FieldError>>(
+    overrides: &[&'a QuotaOverride],
+    causes_of: impl Fn(&QuotaOverride) -> Found,
+) -> Causes<'a> {
+    let mut causes = Causes::new();
+    for object in overrides {
+        for FieldError { path, message } in causes_of(object) {
+            causes.entry((path, message)).or_insert((*object, 0)).1 += 1;
+        }
+    }
+    causes
+}
+
+/// One warning for each cause. `message` joins the cause and the text that counts the other overrides.
+fn first_of_each(causes: Causes<'_>, message: impl Fn(&str, &str) -> String) -> Vec<(&QuotaOverride, FieldError)> {
+    let mut warnings = Vec::new();
+    for ((path, why), (first, count)) in causes {
+        warnings.push((first, FieldError::new(path, message(&why, &and_others(count)))));
+    }
+    warnings
 }
 
 /// The warning for `count` overrides of a policy that no file contains.
