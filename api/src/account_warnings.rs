@@ -4,18 +4,20 @@
 use std::collections::BTreeSet;
 
 use quorate_limits::{
-    AccountOptions, Algorithm, KeyMatch, Limit, Owner, Policy, PolicyName, QuotaOverride, Rules, ValueMatch,
+    AccountOptions, Algorithm, KeyMatch, Limit, Override, Owner, Policy, PolicyName, QuotaOverride, Rules, ValueMatch,
 };
 
 use crate::duration::Duration;
 use crate::error::{FieldError, quoted};
 use crate::http::{Warning, policy_ref};
 
-/// The most warnings of [`edit_warnings`].
-pub const EDIT_WARNINGS_MAX: usize = 2;
+pub mod unfit_overrides;
+
+/// The most warnings about one edit: those of [`edit_warnings`], and one about overrides.
+pub const EDIT_WARNINGS_MAX: usize = 3;
 /// The most warnings of [`write_edit_warnings`].
 const WRITE_WARNINGS_MAX: usize = 100;
-/// How many limits a message names, so that it fits the status of a resource.
+/// How many limits or overrides a message names, so that it fits the status of a resource.
 const NAMED_MAX: usize = 3;
 /// A key with a word that begins with one of these usually differs between the requests of one customer.
 const VARYING_STEMS: [&str; 7] = ["addr", "ipv", "method", "model", "path", "route", "user"];
@@ -23,7 +25,7 @@ const VARYING_STEMS: [&str; 7] = ["addr", "ipv", "method", "model", "path", "rou
 /// What a write does to the accounts of `before`. `after` is `None` for a deletion.
 pub fn edit_warnings(before: &Policy, after: Option<&Policy>) -> Vec<FieldError> {
     let Some(accounts) = &before.options.accounts else { return Vec::new() };
-    let kept_for = kept_for(before, after);
+    let kept_for = kept_for(before, after).map(in_words);
     let Some(after) = after else {
         let message = match kept_for {
             Some(time) => {
@@ -59,6 +61,17 @@ pub fn edit_warnings(before: &Policy, after: Option<&Policy>) -> Vec<FieldError>
     found
 }
 
+/// Whole days as the docs write them: `35 days`.
+fn in_words(time: Duration) -> String {
+    const DAY_NS: u64 = 86_400_000_000_000;
+    match (time.as_nanos() / DAY_NS, time.as_nanos() % DAY_NS) {
+        (days @ 2.., 0) => format!("{days} days"),
+        _ => time.to_string(),
+    }
+}
+
+/// Only a node knows whether a limit returns to retired accounts.
+const UNLESS_UNDONE: &str = "unless this undoes an earlier edit";
 const NOT_KEPT: &str = "immediately, because keepUseFor is 0s; only a backup has them";
 
 /// The first 100 [`edit_warnings`] of a write of `policies`. It also deletes the stored policies for which `deletes` holds,
@@ -118,12 +131,14 @@ fn retirement(before: &Policy, after: &Policy) -> Option<FieldError> {
     let start = match limit_names(&new) {
         names if names.is_empty() => String::new(),
         names if locks_out => {
-            format!("clients start from zero in {names}, a Balance without their grants can lock them out, and ")
+            format!(
+                "clients start from zero in {names} {UNLESS_UNDONE}, a Balance without their grants can lock them out, and "
+            )
         }
-        names => format!("clients start from zero in {names}, and "),
+        names => format!("clients start from zero in {names} {UNLESS_UNDONE}, and "),
     };
     let names = limit_names(&retired);
-    let message = match kept_for(before, Some(after)) {
+    let message = match kept_for(before, Some(after)).map(in_words) {
         Some(time) => {
             format!("{start}the accounts of {names} are retired; undo the edit within {time} to continue them")
         }
@@ -136,7 +151,8 @@ fn retirement(before: &Policy, after: &Policy) -> Option<FieldError> {
 pub fn inline_account_warnings(policy: &Policy) -> Vec<FieldError> {
     let mut seen = BTreeSet::new();
     let all = policy.overrides.iter().enumerate().flat_map(|(at, inline)| {
-        mistakes(policy, &inline.matches, &inline.limits).into_iter().map(move |mistake| (at, mistake))
+        let exemption = exemption_mistake(policy, &inline.matches, inline.priority, inline.is_exempt());
+        mistakes(policy, &inline.matches, &inline.limits).into_iter().chain(exemption).map(move |mistake| (at, mistake))
     });
     all.filter(|(_, (_, message))| seen.insert(message.clone()))
         .map(|(at, (field, message))| FieldError::new(format!("spec.overrides[{at}].{field}"), message))
@@ -146,7 +162,8 @@ pub fn inline_account_warnings(policy: &Policy) -> Vec<FieldError> {
 /// The likely mistakes of an override of this policy.
 pub fn override_account_warnings(object: &QuotaOverride, policy: &Policy) -> Vec<FieldError> {
     let limits = policy.options.accounts.as_ref().and_then(|_| object.limits_in(policy).ok()).unwrap_or_default();
-    let found = mistakes(policy, &object.matches, &limits).into_iter();
+    let exemption = exemption_mistake(policy, &object.matches, object.priority, object.is_exempt());
+    let found = mistakes(policy, &object.matches, &limits).into_iter().chain(exemption);
     found.map(|(field, message)| FieldError::new(format!("spec.{field}"), message)).collect()
 }
 
@@ -176,6 +193,35 @@ fn mistakes(policy: &Policy, conditions: &[KeyMatch], limits: &[Limit]) -> Vec<(
         ("match", message)
     });
     balance.into_iter().chain(last_request).collect()
+}
+
+/// Whether a report is exempt depends only on its own keys, and not on those that its account remembers. That matters for an
+/// exemption with a key outside `countBy`, and for one that an override with such a key may outrank.
+fn exemption_mistake(
+    policy: &Policy,
+    conditions: &[KeyMatch],
+    priority: i32,
+    is_exempt: bool,
+) -> Option<(&'static str, String)> {
+    policy.options.accounts.as_ref()?;
+    let further_key = |conditions: &[KeyMatch]| {
+        conditions.iter().find(|it| !policy.count_by.contains(&it.key)).map(|it| quoted(&it.key))
+    };
+    let mut inline = policy.overrides.iter();
+    let key = if is_exempt {
+        let mut outranking = inline.filter(|it| !it.is_exempt() && it.priority >= priority);
+        further_key(conditions).or_else(|| outranking.find_map(|it| further_key(&it.matches)))?
+    } else {
+        // An exemption with a further key has its own warning.
+        let is_outranked =
+            |it: &Override| it.is_exempt() && it.priority <= priority && further_key(&it.matches).is_none();
+        further_key(conditions).filter(|_| inline.any(is_outranked))?
+    };
+    let message = format!(
+        "whether a client is exempt depends on {key}, which a report does not take from its account; send that key with every \
+         report, or it may be billed wrongly"
+    );
+    Some(("match", message))
 }
 
 /// Whether the key of this condition is an address, or is named like something that describes a request.

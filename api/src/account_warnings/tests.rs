@@ -39,25 +39,33 @@ fn edit_that_retires_accounts_names_them_and_the_time_to_undo_it() {
     let before = policy(&[MONTHLY, CREDIT], "accounts: {}");
     let (wallet, yearly) = (CREDIT.replace("credit", "wallet"), MONTHLY.replace("Month", "Year"));
     let in_tokens = MONTHLY.replace("Month", "Month, unit: tokens");
-    let undo = "are retired; undo the edit within 840h to continue them";
+    let undo = "are retired; undo the edit within 35 days to continue them";
     let lock_out = "a Balance without their grants can lock them out";
     for (after, expected) in [
         (policy(&[MONTHLY], "accounts: {}"), format!("spec.limits: the accounts of credit {undo}")),
         (
             policy(&[MONTHLY, &wallet], "accounts: {}"),
-            format!("spec.limits: clients start from zero in wallet, {lock_out}, and the accounts of credit {undo}"),
+            format!(
+                "spec.limits: clients start from zero in wallet {UNLESS_UNDONE}, {lock_out}, and the accounts of credit {undo}"
+            ),
         ),
         (
             policy(&[&yearly, CREDIT], "accounts: {}"),
-            format!("spec.limits: clients start from zero in monthly, and the accounts of monthly {undo}"),
+            format!(
+                "spec.limits: clients start from zero in monthly {UNLESS_UNDONE}, and the accounts of monthly {undo}"
+            ),
         ),
         (
             policy(&[&in_tokens, CREDIT], "accounts: {}"),
-            format!("spec.limits: clients start from zero in monthly, and the accounts of monthly {undo}"),
+            format!(
+                "spec.limits: clients start from zero in monthly {UNLESS_UNDONE}, and the accounts of monthly {undo}"
+            ),
         ),
         (
             policy(&[MONTHLY], "accounts: {}, countBy: [org]"),
-            format!("spec.countBy: clients start from zero in monthly, and the accounts of monthly and credit {undo}"),
+            format!(
+                "spec.countBy: clients start from zero in monthly {UNLESS_UNDONE}, and the accounts of monthly and credit {undo}"
+            ),
         ),
         (
             policy(&[MONTHLY], "accounts: {}, keepUseFor: 0s"),
@@ -76,10 +84,10 @@ fn deletion_removal_of_accounts_and_fewer_periods_get_a_warning() {
     assert_eq!(paths(&policy(&[BURST], "")), ["spec.limits"]);
     assert_eq!(paths(&policy(&[MONTHLY, CREDIT], "accounts: {}")), ["spec.accounts.keepPeriods"]);
     let removed = edit_warnings(&before, Some(&policy(&[MONTHLY], "")));
-    assert!(removed[1].message.contains("deleted after 48h"), "{removed:?}");
+    assert!(removed[1].message.contains("deleted after 2 days"), "{removed:?}");
     assert_eq!(
         texts(&edit_warnings(&before, None)),
-        ["spec.accounts: the deletion retires the policy's accounts; create it again within 48h to continue them"]
+        ["spec.accounts: the deletion retires the policy's accounts; create it again within 2 days to continue them"]
     );
 }
 
@@ -148,4 +156,23 @@ fn override_of_a_balance_gets_one_warning_in_files_and_in_writes() {
     };
     assert_eq!(messages(&files.policies, &[]), [message]);
     assert_eq!(messages(&[], &files.overrides), [of_objects]);
+}
+
+#[test]
+fn exemption_that_depends_on_a_key_outside_count_by_gets_one_warning() {
+    let rule = |key: &str, rest: &str| format!("{{match: [{{key: {key}, exact: a}}], {rest}}}");
+    let plan = rule("plan", "limits: [{name: monthly, limit: 5}]");
+    let (partner, own) = (rule("plan", "exempt: true"), rule("client_id", "exempt: true"));
+    let above = rule("client_id", "exempt: true, priority: 1");
+    for (overrides, fields, expected) in [
+        (partner.clone(), "accounts: {}", 1),
+        (format!("{plan}, {own}"), "accounts: {}", 1),
+        (format!("{plan}, {above}"), "accounts: {}", 0),
+        (own, "accounts: {}", 0),
+        (partner, "", 0),
+    ] {
+        let found = inline_account_warnings(&policy(&[MONTHLY], &format!("overrides: [{overrides}], {fields}")));
+        assert_eq!(found.len(), expected, "{overrides}: {found:?}");
+        assert!(found.iter().all(|it| it.message.contains(r#"exempt depends on "plan""#)), "{found:?}");
+    }
 }

@@ -8,6 +8,7 @@ use quorate_limits::{Owner, Policy, PolicyName, QuotaOverride, Rules, StoredOver
 use super::binding_files::{misfits, new_misfits};
 use super::cross_checks;
 use crate::account_warnings::inline_account_warnings;
+use crate::account_warnings::unfit_overrides::unfit_override_warnings;
 use crate::binding_warnings::own_warnings;
 use crate::error::FieldError;
 use crate::http::{Warning, policy_ref};
@@ -17,13 +18,19 @@ use crate::warnings::{override_warnings, warnings};
 const WARNINGS_MAX: usize = 100;
 
 /// The first 100 likely mistakes in the objects of one request. Overrides are compared with their policies, in the request
-/// or else in `rules`, and with their stored twins unless the request `deletes` them. So the cost depends only on the request.
+/// or else in `rules`, and with their stored twins unless the request `deletes` them. So the cost depends only on the request,
+/// unless it edits a policy in a way that can make stored overrides invalid.
 pub fn write_warnings(
     (policies, overrides): (&[Policy], &[QuotaOverride]),
     deletes: impl Fn(&StoredOverride) -> bool,
     rules: &Rules,
 ) -> Vec<Warning> {
-    let mut found = Vec::new();
+    let replaced: BTreeSet<_> = overrides.iter().map(|object| &object.name).collect();
+    // A request without overrides deletes none.
+    let is_replaced =
+        |it: &StoredOverride| replaced.contains(&it.definition.name) || !overrides.is_empty() && deletes(it);
+    let mut found = unfit_override_warnings(policies, is_replaced, rules);
+    found.truncate(WARNINGS_MAX);
     // Returns whether more fit.
     let mut add = |name: &PolicyName, FieldError { path, message }| {
         found.extend((found.len() < WARNINGS_MAX).then(|| Warning { name: policy_ref(name), path, message }));
@@ -41,10 +48,9 @@ pub fn write_warnings(
     }
     let by_policy = cross_checks::by_policy(overrides);
     let written: BTreeMap<_, _> = policies.iter().map(|policy| (&policy.name, policy)).collect();
-    let replaced: BTreeSet<_> = overrides.iter().map(|object| &object.name).collect();
     let stored_twins = |object: &QuotaOverride| {
         let twins = rules.overrides().twins(object).into_iter();
-        twins.filter(|it| !replaced.contains(&it.definition.name) && !deletes(it)).map(|it| it.definition).collect()
+        twins.filter(|it| !is_replaced(it)).map(|it| it.definition).collect()
     };
     for (name, objects) in &by_policy {
         if let Some(policy) = written.get(name).copied().or_else(|| Some(rules.find(name)?.3)) {
