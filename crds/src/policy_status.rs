@@ -49,8 +49,8 @@ pub struct QuotaPolicyStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]
     pub conditions: Vec<Condition>,
-    /// The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is not
-    /// accepted.
+    /// The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is
+    /// rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = WARNINGS_MAX))]
     pub warnings: Vec<StatusWarning>,

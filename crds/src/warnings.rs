@@ -14,7 +14,8 @@ pub struct StatusWarning {
     /// removed `accounts` or lowered `keepPeriods`. `CountsNothing`: no policy counts the binding's requests.
     /// `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
     /// precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-    /// policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
+    /// policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+    /// `LikelyMistake`: anything else. Later versions may add reasons.
     #[schemars(length(min = 1, max = 64))]
     pub reason: String,
     /// What is affected, and what to do. The wording may change.
@@ -27,6 +28,7 @@ pub struct StatusWarning {
 pub enum WarningReason {
     LikelyMistake,
     AccountsRetired,
+    OverridesStopApplying,
     CountsNothing,
     DeniesEverything,
     PartlyHidden,
@@ -38,6 +40,7 @@ impl WarningReason {
         match self {
             Self::LikelyMistake => "LikelyMistake",
             Self::AccountsRetired => "AccountsRetired",
+            Self::OverridesStopApplying => "OverridesStopApplying",
             Self::CountsNothing => "CountsNothing",
             Self::DeniesEverything => "DeniesEverything",
             Self::PartlyHidden => "PartlyHidden",
@@ -50,6 +53,11 @@ impl StatusWarning {
     /// Truncates a message that the schema would refuse.
     pub fn new(reason: WarningReason, message: &str) -> Self {
         Self { reason: reason.as_str().to_owned(), message: message.chars().take(MESSAGE_CHARS_MAX).collect() }
+    }
+
+    /// Whether it describes an edit, and so cannot be computed again from the resource.
+    pub fn is_about_an_edit(&self) -> bool {
+        self.is(WarningReason::AccountsRetired) || self.is(WarningReason::OverridesStopApplying)
     }
 
     pub fn is(&self, reason: WarningReason) -> bool {

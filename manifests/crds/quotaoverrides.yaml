@@ -328,7 +328,8 @@ spec:
                         removed `accounts` or lowered `keepPeriods`. `CountsNothing`: no policy counts the binding's requests.
                         `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
                         precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
+                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+                        `LikelyMistake`: anything else. Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string

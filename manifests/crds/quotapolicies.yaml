@@ -761,8 +761,8 @@ spec:
                 type: integer
               warnings:
                 description: |-
-                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is not
-                  accepted.
+                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is
+                  rejected.
                 items:
                   description: Something in an accepted object that may not work as intended.
                   properties:
@@ -776,7 +776,8 @@ spec:
                         removed `accounts` or lowered `keepPeriods`. `CountsNothing`: no policy counts the binding's requests.
                         `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
                         precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `LikelyMistake`: anything else. Later versions may add reasons.
+                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+                        `LikelyMistake`: anything else. Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string

@@ -10,7 +10,7 @@ use kube::Client;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use parking_lot::Mutex;
 use quorate_crds::conditions::Finding;
-use quorate_crds::{ConditionStatus, ConditionType, Reason, WarningReason};
+use quorate_crds::{ConditionStatus, ConditionType, Reason};
 
 use crate::error::is_end_of_namespace;
 
@@ -76,10 +76,10 @@ impl Events {
         self.send(about, type_, "UseDeleted", note, "DeletingPolicies").await;
     }
 
-    /// Publishes that an edit of a policy, or deleting policies of a cluster, has taken accounts away.
-    pub async fn publish_retired_accounts(&self, about: &ObjectReference, mut note: String) {
+    /// Publishes that an edit of a policy, or deleting policies of a cluster, takes accounts or overrides away.
+    pub async fn publish_warning(&self, about: &ObjectReference, reason: &str, mut note: String) {
         note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
-        self.send(about, EventType::Warning, WarningReason::AccountsRetired.as_str(), note, "ChangingPolicies").await;
+        self.send(about, EventType::Warning, reason, note, "ChangingPolicies").await;
     }
 
     async fn publish(&self, about: &ObjectReference, finding: &Finding, type_: EventType) {

@@ -4,9 +4,11 @@
 //! The [`cache`] has a summary of each resource. Each cluster has a task, a [`PolicyReconciler`], and gets the names of its
 //! changed resources through an [`inbox`](mod@inbox). It reconciles the [`policies`] within what [`admission`] and
 //! [`shares`] allow, and then their [`overrides`] and the [`bindings`]. One more task configures the [`gateways`].
-//! [`status_writer`] writes the status of all. None is deleted because its [`definitions`] are.
+//! [`status_writer`] writes the status of all. None is deleted because its [`definitions`] are. [`announce`] warns of an
+//! edit before it is sent.
 
 pub mod admission;
+pub mod announce;
 pub mod bindings;
 pub mod cache;
 pub mod definitions;

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use super::CONTROLLER;
 use super::admission::Admission;
+use super::announce::announce_edits;
 use super::bindings::reconcile::{BindingReconciler, Contact};
 use super::cache::index::PolicyLookup;
 use super::cache::policy_summary::PolicySummary;
@@ -28,6 +29,7 @@ use super::definitions::{OF_POLICIES, are_being_removed};
 use super::fair_queue::FairQueue;
 use super::inbox::{ChangedNames, Inbox};
 use super::overrides::reconcile::{ClusterInputs, OverrideReconciler};
+use super::policies::account_edits::AccountEdits;
 use super::policies::change::{Change, Changes};
 use super::policies::cluster_view::ClusterView;
 use super::policies::denials::DenialCounts;
@@ -57,6 +59,7 @@ pub struct PolicyReconciler {
     context: Context,
     cache: Arc<ObjectCache>,
     pusher: PolicyPusher,
+    account_edits: AccountEdits,
     retained: RetainedPolicies,
     /// The policies that have changed, or that the cluster does not have as it should.
     pending: BTreeSet<PolicyName>,
@@ -93,6 +96,7 @@ impl PolicyReconciler {
             context,
             cache,
             pusher: PolicyPusher::default(),
+            account_edits: AccountEdits::default(),
             retained: RetainedPolicies::default(),
             pending: BTreeSet::new(),
             unreported: FairQueue::default(),
@@ -143,14 +147,6 @@ impl PolicyReconciler {
         }
         let (admission, pods) = (Admission::of(&cluster), self.cache.pods(&self.key));
         let (result, view) = self.push(&cluster, &admission, &pods).await;
-        if let Some(lost) = std::mem::take(&mut self.pusher.lost).report() {
-            tracing::info!(cluster = %self.key, "{}", lost.note);
-            self.context.events.publish_lost_use(&cluster.object_ref(&()), lost.note, lost.is_serious).await;
-        }
-        if let Some(note) = self.pusher.account_edits.take_deletions() {
-            tracing::info!(cluster = %self.key, "{note}");
-            self.context.events.publish_retired_accounts(&cluster.object_ref(&()), note).await;
-        }
         if let Some(problem) = result.problem.as_ref().filter(|_| !self.pending.is_empty()) {
             tracing::info!(cluster = %self.key, "the policies do not match the desired set yet: {problem}");
         }
@@ -209,7 +205,8 @@ impl PolicyReconciler {
         pods: &[Target],
     ) -> (PushResult, Option<ClusterView>) {
         let (context, heartbeat) = (&self.context.clone(), &Arc::clone(&self.heartbeat));
-        let request = PushRequest { context, heartbeat, pods, cluster_id: cluster_id(cluster) };
+        let (key, resource) = (&self.key.clone(), &cluster.object_ref(&()));
+        let request = PushRequest { context, heartbeat, key, resource, pods, cluster_id: cluster_id(cluster) };
         let (started, mut has_sent) = (Instant::now(), false);
         let (mut latest, mut problem) = (None, None);
         for _ in 0..ATTEMPTS_MAX {
@@ -226,6 +223,11 @@ impl PolicyReconciler {
             problem = (cluster.spec.paused && !changes.is_empty())
                 .then(|| "the cluster's spec.paused is true, so its policies are not changed".to_owned())
                 .or(postponed);
+            if let Some(stored) = self.pusher.stored.as_ref().filter(|_| !cluster.spec.paused) {
+                let writer = StatusWriter { context, cache: &self.cache, heartbeat };
+                let waits = announce_edits(&writer, &mut self.account_edits, &stored.outlines, &mut changes).await;
+                problem = problem.or(waits);
+            }
             if changes.is_empty() || cluster.spec.paused {
                 break;
             }
@@ -394,7 +396,7 @@ impl PolicyReconciler {
             self.tally.remove(name);
             self.denials.forget(name);
             self.pusher.refusals.remove(name);
-            self.pusher.account_edits.forget(name);
+            self.account_edits.forget(name);
             return None;
         };
         let state = policy_state(&policy, &decision, self.pusher.stored.as_ref(), result);
@@ -416,7 +418,7 @@ impl PolicyReconciler {
             total: self.denials.total(&policy, reported),
             since_start: self.denials.since_start(&policy),
         };
-        let mut first_warnings = self.pusher.account_edits.warnings(&policy);
+        let mut first_warnings = self.account_edits.warnings(&policy);
         first_warnings.extend(self.unreachable.warning(name).cloned());
         let warned = (!first_warnings.is_empty()).then(|| PolicySummary {
             warnings: first_warnings.iter().chain(&policy.warnings).cloned().collect(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::stream::{self, StreamExt as _};
 use quorate_crds::cluster_status::PoliciesStatus;
 use quorate_crds::conditions::Finding;
-use quorate_crds::{QuotaBindingStatus, QuotaOverrideStatus, QuotaPolicyStatus, RateLimitCluster, WarningReason};
+use quorate_crds::{QuotaBindingStatus, QuotaOverrideStatus, QuotaPolicyStatus, RateLimitCluster};
 use quorate_limits::PolicyName;
 use serde::Serialize;
 use serde_json::json;
@@ -61,16 +61,23 @@ impl StatusWriter<'_> {
             let names = std::iter::from_fn(|| queue.pop());
             let writes = names.filter_map(|name| prepare(&name)).filter(|write| !self.is_futile(write));
             let writes: Vec<_> = writes.take(WRITES_IN_A_ROW).collect();
-            let mut results = stream::iter(writes).map(|write| self.patch(write)).buffer_unordered(WRITES_MAX);
-            while let Some(result) = results.next().await {
-                self.heartbeat.beat();
-                failed.extend(result.err());
-            }
+            failed.append(&mut self.write_all(writes).await);
             if inbox.is_woken() {
                 break;
             }
         }
         queue.extend(failed);
+    }
+
+    /// Returns the resources whose write has failed.
+    pub async fn write_all(&self, writes: Vec<StatusWrite>) -> Vec<PolicyName> {
+        let mut failed = Vec::new();
+        let mut results = stream::iter(writes).map(|write| self.patch(write)).buffer_unordered(WRITES_MAX);
+        while let Some(result) = results.next().await {
+            self.heartbeat.beat();
+            failed.extend(result.err());
+        }
+        failed
     }
 
     /// Whether the write would only add `status.warnings`, which an older CRD lacks. It would be repeated forever.
@@ -105,11 +112,6 @@ impl StatusWriter<'_> {
                 self.cache.policies().record_write(written);
                 let before = policy.status.as_ref().map_or(&[][..], |status| &status.conditions);
                 context.events.publish_changes(&policy.reference(), before, &update.findings).await;
-                // Only with the first status that accepts this generation.
-                let news = update.status.warnings.iter().filter(|_| !policy.is_reported_as_accepted());
-                for warning in news.filter(|it| it.is(WarningReason::AccountsRetired)) {
-                    context.events.publish_retired_accounts(&policy.reference(), warning.message.clone()).await;
-                }
             }
             // It gets no Events: one missing policy would cause thousands.
             StatusWrite::Override(summary, status) => {

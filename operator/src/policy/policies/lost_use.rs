@@ -12,7 +12,7 @@ use crate::policy::cache::describe::limits_text;
 const NAMED_MAX: usize = 3;
 
 /// The deleted policies that had neither `keepUseFor` nor `accounts`: whether each had a limit longer than a day, and its description.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct LostUse(Vec<(bool, String)>);
 
 pub struct LostUseReport {
@@ -33,10 +33,6 @@ impl LostUse {
             spec.kept_use().is_none().then(|| (long_limit(&spec).is_some(), text))
         };
         Self(rows.iter().filter_map(lost).collect())
-    }
-
-    pub fn append(&mut self, mut other: Self) {
-        self.0.append(&mut other.0);
     }
 
     /// `None` if nothing was lost. The policies with long limits come first.

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::StatusCode;
+use k8s_openapi::api::core::v1::ObjectReference;
 use quorate_api::http::{Fault, PolicyChanged, PolicySet, policy_ref};
-use quorate_crds::Reason;
+use quorate_crds::{Reason, WarningReason};
 use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS};
 use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
-use super::account_edits::AccountEdits;
+use super::account_edits::note_of_deletions;
 use super::change::{Change, Changes};
 use super::cluster_view::ClusterView;
 use super::documents::{complete_set, new_documents};
@@ -22,12 +23,14 @@ use super::plan::Refusals;
 use super::stored::StoredPolicies;
 use crate::context::Context;
 use crate::heartbeat::Heartbeat;
-use crate::limiter::{CallError, Failure, Target};
+use crate::limiter::{CallError, Failure, PolicyRow, Target};
+use crate::names::ClusterKey;
 use crate::policy::admission::Rejection;
 use crate::policy::cache::policy_summary::Fingerprint;
 
-/// Not the path of this module, because the log filters of users name this target.
+/// Not the path of this module, because the log filters of users name these targets.
 const LOG_TARGET: &str = "quorate_operator::policy::push";
+const DELETIONS_LOG_TARGET: &str = "quorate_operator::policy::reconcile";
 /// Nodes write changed policies as one log entry. They divide only a complete set into pieces.
 const PARTIAL_BYTES_MAX: u64 = 1 << 20;
 const CHANGED_MEANWHILE: &str = "another client has changed policies at the same time";
@@ -43,6 +46,9 @@ pub(in crate::policy) const OTHERS_AFTER: Duration = Duration::from_millis(500);
 pub struct PushRequest<'a> {
     pub context: &'a Context,
     pub heartbeat: &'a Heartbeat,
+    pub key: &'a ClusterKey,
+    /// The `RateLimitCluster`, for Events.
+    pub resource: &'a ObjectReference,
     pub pods: &'a [Target],
     /// The cluster's id; `None` before the bootstrap. Responses from other clusters are ignored: Kubernetes reuses the
     /// addresses of pods, and sending the set to another cluster would delete its policies.
@@ -56,9 +62,8 @@ pub struct PolicyPusher {
     pub stored: Option<StoredPolicies>,
     /// A refused policy is sent again when it or the limiters' version changes.
     pub refusals: Refusals,
-    /// What the accepted deletions have reset, until it is reported.
-    pub lost: LostUse,
-    pub account_edits: AccountEdits,
+    /// The deletions that have had their Events, until the cluster accepts a change.
+    announced_deletions: BTreeSet<PolicyName>,
     /// The versions of the live members when they were last called.
     versions: BTreeSet<String>,
     pub(in crate::policy) responder: Option<Target>,
@@ -159,21 +164,17 @@ impl PolicyPusher {
         if changes.is_empty() {
             return SendResult::Failed(problem.unwrap_or_default());
         }
-        if let Some(stored) = &self.stored {
-            self.account_edits.note_edits(&stored.outlines, &changes, &documents);
-        }
         let bytes = changes.values().map(|change| match change {
             Change::Put(_, fingerprint) => Some(fingerprint.size.encoded_bytes()),
             Change::Disable | Change::Delete => None,
         });
         let is_small = bytes.sum::<Option<u64>>().is_some_and(|bytes| bytes <= PARTIAL_BYTES_MAX);
         let is_partial = view.takes_single_policies && is_small;
-        let mut lost = LostUse::default();
         if !is_partial {
             documents = match limiters.policies(&view.newest).await {
                 Ok(rows) if rows.revision != self.revision() => return SendResult::Retry(CHANGED_MEANWHILE.to_owned()),
                 Ok(rows) => {
-                    lost = LostUse::of(&rows.policies, &changes);
+                    self.announce_deletions(request, &rows.policies, &changes).await;
                     match complete_set(rows.policies, &changes, documents) {
                         Ok(set) => set,
                         Err(error) => {
@@ -197,10 +198,7 @@ impl PolicyPusher {
                     let (cluster, policy) = (&view.cluster_id, policy_ref(name));
                     tracing::info!(target: LOG_TARGET, %cluster, policy, "disabled; its counters are kept");
                 }
-                self.lost.append(lost);
-                if let Some(stored) = &self.stored {
-                    self.account_edits.note_deletions(&stored.outlines, &changes);
-                }
+                self.announced_deletions.clear();
                 self.stored = self.stored.take().and_then(|stored| stored.after(&changes, revision));
                 if let Some(stored) = &mut self.stored {
                     let new = names
@@ -221,6 +219,24 @@ impl PolicyPusher {
                 }
             }
         }
+    }
+
+    /// Publishes what the deletions take away, before they are sent: afterwards a restarted operator could not find it out.
+    /// `rows` are the cluster's policies.
+    async fn announce_deletions(&mut self, request: &PushRequest<'_>, rows: &[PolicyRow], changes: &Changes) {
+        self.announced_deletions.retain(|name| changes.get(name) == Some(&Change::Delete));
+        let mut deletions = changes.clone();
+        deletions.retain(|name, change| *change == Change::Delete && !self.announced_deletions.contains(name));
+        let events = &request.context.events;
+        if let Some(lost) = LostUse::of(rows, &deletions).report() {
+            tracing::info!(target: DELETIONS_LOG_TARGET, cluster = %request.key, "{}", lost.note);
+            events.publish_lost_use(request.resource, lost.note, lost.is_serious).await;
+        }
+        if let Some(note) = self.stored.as_ref().and_then(|stored| note_of_deletions(&stored.outlines, &deletions)) {
+            tracing::info!(target: DELETIONS_LOG_TARGET, cluster = %request.key, "{note}");
+            events.publish_warning(request.resource, WarningReason::AccountsRetired.as_str(), note).await;
+        }
+        self.announced_deletions.extend(deletions.into_keys());
     }
 
     /// Records the new versions that have caused this error, so that the others can be sent without them. Returns

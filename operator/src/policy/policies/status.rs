@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use quorate_api::spec::Enforcement;
 use quorate_crds::conditions::{Finding, set_condition, set_kstatus};
-use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicyStatus, Reason};
+use quorate_crds::{ConditionStatus, ConditionType, QuotaPolicyStatus, Reason, StatusWarning};
 
 use super::plan::DISABLED_FOR;
 use crate::policy::admission::Rejection;
@@ -99,6 +99,9 @@ pub fn policy_status(
         status.denied = denied.since_start.map(denied_text);
         status.denied_requests = denied.total.map(rounded_down).or(status.denied_requests);
     }
+    if matches!(state, PolicyState::NotSent { .. }) {
+        status.warnings = edit_warnings(policy);
+    }
     status.disabled_since = match state {
         PolicyState::Rejected { previous: PreviousVersion::DisabledSince(since), .. } => Some(Time(*since)),
         PolicyState::NotSent { .. } => current.and_then(|status| status.disabled_since.clone()),
@@ -139,6 +142,11 @@ pub fn changed_status(
     (next != *current).then_some(next)
 }
 
+/// The status keeps these while the policy is not sent, because the cluster may have got it nevertheless.
+fn edit_warnings(policy: &PolicySummary) -> Vec<StatusWarning> {
+    policy.warnings.iter().filter(|warning| warning.is_about_an_edit()).cloned().collect()
+}
+
 fn findings(policy: &PolicySummary, state: &PolicyState<'_>) -> [Finding; 2] {
     let cluster = &policy.cluster.as_ref().map(ToString::to_string).unwrap_or_default();
     let (accepted, enforced) = match state {
@@ -157,7 +165,8 @@ fn findings(policy: &PolicySummary, state: &PolicyState<'_>) -> [Finding; 2] {
         }
         PolicyState::NotSent { why } => {
             let message = format!("RateLimitCluster {cluster} has not received the policy yet: {why}");
-            ((Unknown, Reason::NotSent, message.clone()), (False, Reason::NotSent, message))
+            let warned = format!("{message}{}", bounded(&warnings_text(&edit_warnings(policy))));
+            ((Unknown, Reason::NotSent, warned), (False, Reason::NotSent, message))
         }
         PolicyState::Accepted { revision, members } => {
             let valid =

@@ -159,7 +159,7 @@ async fn deletion_without_keep_use_for_says_what_was_lost() {
     let lost = "UseDeleted Policies without spec.keepUseFor were deleted, so their clients start from zero if they are \
                 created again; only a backup has their use. shop/p:";
     let retired = "edge Warning AccountsRetired shop/p: the deletion retires the policy's accounts; create it again within \
-                   840h to continue them";
+                   35 days to continue them";
     for (spec, warns, events) in [
         (json!({ "limits": month }), true, vec![format!("edge Warning {lost} 10000/Month")]),
         (json!({}), false, vec![format!("edge Normal {lost} 1/1m")]),
