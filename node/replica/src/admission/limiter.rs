@@ -29,6 +29,8 @@ pub struct Limiter<P: Platform> {
     pub(super) consensus: Consensus<P>,
     pub courier: Arc<Courier<P>>,
     pub(super) commits: Arc<Outbox<P>>,
+    /// The requests of gateways that may need a refund, and their refunds.
+    pub(super) refundable: Arc<Outbox<P>>,
     pub(super) reads: Arc<Outbox<P>>,
     pub(super) keys: KeyQueue<P>,
     pub(super) waiters: Arc<Waiters>,
@@ -44,6 +46,7 @@ pub struct Limiter<P: Platform> {
 impl<P: Platform> Limiter<P> {
     pub fn new(consensus: Consensus<P>, courier: Arc<Courier<P>>) -> Self {
         let commits = Arc::new(Outbox::new(Purpose::Commit, Arc::clone(&courier)));
+        let refundable = Arc::new(Outbox::new(Purpose::CommitAndFollow, Arc::clone(&courier)));
         let reads = Arc::new(Outbox::new(Purpose::Read, Arc::clone(&courier)));
         let keys = KeyQueue::new(Arc::clone(&courier));
         let waiters = Arc::new(Waiters::default());
@@ -56,6 +59,7 @@ impl<P: Platform> Limiter<P> {
             consensus,
             courier,
             commits,
+            refundable,
             reads,
             keys,
             waiters,
@@ -135,7 +139,7 @@ impl<P: Platform> Limiter<P> {
     }
 
     pub fn waiting(&self) -> usize {
-        self.commits.waiting() + self.reads.waiting() + self.keys.waiting()
+        self.commits.waiting() + self.refundable.waiting() + self.reads.waiting() + self.keys.waiting()
     }
 
     /// Waits until other nodes no longer decide by themselves as they did before a change. Afterwards no client sees the

@@ -12,7 +12,7 @@ use quorate_limits::{
 };
 use quorate_node_platform::{Instant, Platform};
 
-use crate::admission::pipeline::Outcomes;
+use crate::admission::pipeline::{Outcomes, PendingOutcomes};
 use crate::admission::{Limiter, UnavailableReason};
 
 /// How long a refund may take. It outlasts an election.
@@ -32,17 +32,44 @@ impl<P: Platform> Limiter<P> {
         commands: EncodedCommands,
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
-        let mut answer = self.commits.submit_and_follow(commands, until)?;
-        if let Some(outcomes) = P::timeout(until.saturating_duration_since(P::now()), &mut answer).await {
-            return outcomes.unwrap_or(Err(UnavailableReason::Deadline));
-        }
-        let (rules, charges) = (Arc::clone(rules), matched.charges.clone());
-        let (commits, refunded) = (Arc::clone(&self.commits), Arc::clone(&self.refunded_denials));
+        let answer = Some(self.refundable.enqueue(commands, until)?);
+        let mut request = GatewayRequest { limiter: self, rules, charges: &matched.charges, until, answer };
+        request.outcomes_in_time().await.unwrap_or(Err(UnavailableReason::Deadline))
+    }
+}
+
+/// A request in the outbox. If it is dropped without its outcome, because the deadline has passed or the gateway has hung up,
+/// a task awaits that. The outbox resends the request in both cases.
+struct GatewayRequest<'a, P: Platform> {
+    limiter: &'a Limiter<P>,
+    rules: &'a Arc<Rules>,
+    charges: &'a [Charge],
+    until: Instant<P>,
+    /// `None` once the caller has the outcome.
+    answer: Option<PendingOutcomes>,
+}
+
+impl<P: Platform> GatewayRequest<'_, P> {
+    async fn outcomes_in_time(&mut self) -> Option<Result<Outcomes, UnavailableReason>> {
+        let left = self.until.saturating_duration_since(P::now());
+        let outcomes = P::timeout(left, self.answer.as_mut()?).await?;
+        self.answer = None;
+        outcomes.ok()
+    }
+}
+
+impl<P: Platform> Drop for GatewayRequest<'_, P> {
+    fn drop(&mut self) {
+        let Some(answer) = self.answer.take() else { return };
+        let (rules, charges, until) = (Arc::clone(self.rules), self.charges.to_vec(), self.until);
+        let (outbox, refunded) = (Arc::clone(&self.limiter.refundable), Arc::clone(&self.limiter.refunded_denials));
         // The outbox counts the request until it has its answer, and so bounds the number of these tasks.
         P::spawn(async move {
             let Ok(Ok(outcomes)) = answer.await else { return };
-            let Some(refund) = outcomes.first().and_then(|outcome| refund(&rules, &charges, outcome)) else { return };
-            let outcomes = commits.submit(EncodedCommands::from_iter([refund]), P::now() + REFUND_DEADLINE).await;
+            // A gateway that has hung up may have let its request pass, so a decision in time stands.
+            let late = outcomes.first().filter(|_| P::now() >= until);
+            let Some(refund) = late.and_then(|outcome| refund(&rules, &charges, outcome)) else { return };
+            let outcomes = outbox.submit(EncodedCommands::from_iter([refund]), P::now() + REFUND_DEADLINE).await;
             if let Ok(
                 [
                     Outcome::Account(AccountOutcome::GivenBack)
@@ -53,7 +80,6 @@ impl<P: Platform> Limiter<P> {
                 refunded.fetch_add(1, Ordering::Relaxed);
             }
         });
-        Err(UnavailableReason::Deadline)
     }
 }
 

@@ -9,4 +9,4 @@ mod unexpected;
 
 pub use courier::Courier;
 pub use key_queue::KeyQueue;
-pub use outbox::{Outbox, Outcomes, Purpose};
+pub use outbox::{Outbox, Outcomes, PendingOutcomes, Purpose};

@@ -24,18 +24,23 @@ const WAITING_BYTES_MAX: usize = 8 << 20;
 /// A KiB has about 40 commands.
 const PACE: Pace = Pace { gap_per_kib: Duration::from_millis(2), large_max: LARGE_PARTS_IN_FLIGHT_MAX };
 
-/// How long after their deadline the outcomes of [followed](Outbox::submit_and_follow) commands are awaited.
+/// How long after their deadline the outcomes of [followed](Purpose::CommitAndFollow) commands are awaited.
 const FOLLOWED_FOR: Duration = Duration::from_secs(10);
 
 /// One for each command. Most callers have a single one.
 pub type Outcomes = SmallVec<[Outcome; 1]>;
 
 type Reply = oneshot::Sender<Result<Outcomes, UnavailableReason>>;
+pub type PendingOutcomes = oneshot::Receiver<Result<Outcomes, UnavailableReason>>;
 
 /// What happens to the commands.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// They go through the log and count once.
     Commit,
+    /// The same, but those that were sent by their deadline are resent for [`FOLLOWED_FOR`] longer, to learn their outcomes. That
+    /// can apply a whole part so late, so it is only for callers that undo a late charge.
+    CommitAndFollow,
     /// The leader evaluates them and changes nothing.
     Read,
 }
@@ -44,8 +49,6 @@ pub enum Purpose {
 struct Item<I> {
     commands: EncodedCommands,
     until: I,
-    /// Whether its caller awaits the outcomes beyond `until`.
-    is_followed: bool,
     reply: Reply,
     /// The request, if it is traced.
     span: Option<Span>,
@@ -93,8 +96,7 @@ impl<P: Platform> Outbox<P> {
         commands: EncodedCommands,
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
-        let (reply, outcomes) = oneshot::channel();
-        self.add(Item { commands, until, is_followed: false, reply, span: Span::current() })?;
+        let outcomes = self.enqueue(commands, until)?;
         match P::timeout(until.saturating_duration_since(P::now()), outcomes).await {
             Some(Ok(outcomes)) => outcomes,
             // The node is shutting down, or the deadline has passed.
@@ -102,28 +104,28 @@ impl<P: Platform> Outbox<P> {
         }
     }
 
-    /// Like [`submit`](Self::submit), but commands that were sent by `until` are answered for up to [`FOLLOWED_FOR`] longer.
+    /// Like [`submit`](Self::submit), for a caller that may await the outcomes beyond `until`.
     ///
     /// # Errors
     /// When too many commands wait already.
-    pub fn submit_and_follow(
+    #[inline]
+    pub fn enqueue(
         self: &Arc<Self>,
         commands: EncodedCommands,
         until: Instant<P>,
-    ) -> Result<oneshot::Receiver<Result<Outcomes, UnavailableReason>>, UnavailableReason> {
+    ) -> Result<PendingOutcomes, UnavailableReason> {
         let (reply, outcomes) = oneshot::channel();
-        self.add(Item { commands, until, is_followed: true, reply, span: Span::current() })?;
-        Ok(outcomes)
-    }
-
-    #[inline]
-    fn add(self: &Arc<Self>, item: Item<Instant<P>>) -> Result<(), UnavailableReason> {
+        let item = Item { commands, until, reply, span: Span::current() };
         let mut waiting = self.waiting.lock();
         waiting.enter(item.commands.count(), item.commands.bytes())?;
         waiting.items.push_back(item);
         self.begin_part(waiting);
         self.pacer.arrived();
-        Ok(())
+        Ok(outcomes)
+    }
+
+    fn is_following(&self) -> bool {
+        self.purpose == Purpose::CommitAndFollow
     }
 
     /// Counts commands as waiting while their caller keeps them, so that the same bound limits their memory.
@@ -158,9 +160,9 @@ impl<P: Platform> Outbox<P> {
         let mut waiting = self.waiting.lock();
         let (mut items, mut count, mut bytes) = (Vec::new(), 0, 0);
         let now = P::now();
-        while let Some(Item { commands, until, is_followed, reply, .. }) = waiting.items.front() {
+        while let Some(Item { commands, until, reply, .. }) = waiting.items.front() {
             // The caller has given up, or only waits to learn whether the commands were sent.
-            let is_given_up = reply.is_closed() || (*is_followed && *until <= now);
+            let is_given_up = reply.is_closed() || (self.is_following() && *until <= now);
             let (more, larger) = (count + commands.count(), bytes + commands.bytes());
             if !is_given_up && !items.is_empty() && (more > PART_COMMANDS_MAX || larger > BATCH_BYTES_TARGET) {
                 break;
@@ -181,7 +183,7 @@ impl<P: Platform> Outbox<P> {
 
     async fn send(&self, items: Vec<Item<Instant<P>>>) {
         let Some(until) = items.iter().map(|item| item.until).max() else { return };
-        let grace = if items.iter().any(|item| item.is_followed) { FOLLOWED_FOR } else { Duration::ZERO };
+        let grace = if self.is_following() { FOLLOWED_FOR } else { Duration::ZERO };
         let mut commands = EncodedCommands::with_capacity(items.iter().map(|item| item.commands.bytes()).sum());
         let (mut replies, mut traced) = (Vec::with_capacity(items.len()), Vec::new());
         for item in items {
@@ -191,7 +193,7 @@ impl<P: Platform> Outbox<P> {
         }
         let span = Span::shared("ask the leader", &traced);
         match self.purpose {
-            Purpose::Commit => {
+            Purpose::Commit | Purpose::CommitAndFollow => {
                 let outcomes = in_span(span, self.courier.commit(&commands, until, grace)).await;
                 let decoder = outcomes.as_ref().map(EncodedOutcomes::iter).map_err(|reason| *reason);
                 self.reply(
