@@ -265,6 +265,10 @@ pub struct AdjustAnswer {
     /// feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<FiguresAnswer>,
+    /// Only for a repetition whose period has ended since: that period, which has the change. Absent if the first one
+    /// was made before feature level 5, or is not among the client's latest 100 adjustments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_period: Option<PeriodAnswer>,
 }
 
 /// The result of deleting an account.

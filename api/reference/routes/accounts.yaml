@@ -36,7 +36,11 @@ paths:
         response, and HTTP clients report an error.
 
         `key.KEY` selects every period whose client has that value, also [retired](../accounts.md#retired-accounts) ones with further keys.
-        If the query names all `countBy` keys, the open periods include a count that began before the policy got `accounts`.
+
+        If the query names all `countBy` keys, the first page of open periods has that client's present ones, including a count
+        that began before the policy got `accounts`. It has the client's retired periods too, unless one has the name of a present
+        one. Those with further keys are always on later pages. Finding them takes a visit of all accounts, so such a page may be
+        empty and still have `next`.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       - name: endedAfter
@@ -61,7 +65,7 @@ paths:
         schema: {type: string}
       - name: top
         in: query
-        description: Only this many periods, those nearest to their limits first and retired ones last. A balance counts from its latest grant. Not with `after` or `limit`.
+        description: Only this many periods, those nearest to their limits first and retired ones last. A balance counts from its latest grant. If the query names one client, retired periods with further keys are left out. Not with `after` or `limit`.
         schema: {type: integer, minimum: 1, maximum: 1000}
       - &after
         name: after

@@ -37,6 +37,15 @@ paths:
         in: query
         description: Only those of this owner.
         schema: {$ref: '#/components/schemas/OverrideOwner'}
+      - name: entries
+        in: query
+        description: Only those that match a descriptor with these entries, including expired ones. Do not send `entries` itself, but up to 16 parameters `key.KEY`, as in `key.team=search`. A page may then be empty and still have `next`.
+        style: form
+        explode: true
+        schema:
+          type: object
+          propertyNames: {pattern: '^key\.'}
+          additionalProperties: {type: string}
       - name: after
         in: query
         description: '`next` from the previous page. With `policy` or `namespace`, you can omit its namespace.'

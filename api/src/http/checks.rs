@@ -123,7 +123,7 @@ impl From<CheckBody> for Request {
 }
 
 /// An entry of a descriptor.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `key` and `value`")]
 pub struct Entry {
     /// The key by which policies match and count, such as `client_id`.
@@ -194,10 +194,15 @@ pub struct ReportAnswer {
     /// Whether its `id` had already counted, so that nothing was charged. Nodes before 0.5 do not send it.
     pub repeated: bool,
     /// Only if it was not recorded: why. `no_policy`: no policy matches. `exempt`: all that match exempt the client.
-    /// `no_limit`: no matching limit takes its hits or any of its costs.
+    /// `no_limit`: no matching limit takes its hits or any of its costs, or it has neither. `exempt_without_keys`: like
+    /// `exempt`, but there are `missingKeys`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "UnrecordedReason")]
     pub reason: Option<UnrecordedReason>,
+    /// Only if a policy with accounts has exempted the report although it lacks keys that the policy's overrides test: up
+    /// to 16 of those keys. With them, the report might have been billed. Send them, if need be with empty values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_keys: Vec<String>,
 }
 
 /// Why no limit has counted a report.
@@ -208,6 +213,7 @@ pub enum UnrecordedReason {
     NoPolicy,
     Exempt,
     NoLimit,
+    ExemptWithoutKeys,
 }
 
 /// A reservation.

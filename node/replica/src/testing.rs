@@ -98,7 +98,12 @@ pub struct TemporaryNode {
 impl TemporaryNode {
     /// A node that has bootstrapped its cluster and is ready.
     pub async fn ready() -> Self {
-        let started = Self::start(1).await;
+        Self::ready_at_level(Tuning::default().feature_level).await
+    }
+
+    /// The same for a cluster that stays at this feature level, as with a member of an older release.
+    pub async fn ready_at_level(feature_level: u32) -> Self {
+        let started = Self::start(1, Tuning { feature_level, ..Tuning::default() }).await;
         while started.node.ready().is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -107,7 +112,7 @@ impl TemporaryNode {
 
     /// A node that waits for a call to bootstrap a cluster.
     pub async fn before_bootstrap() -> Self {
-        Self::start(0).await
+        Self::start(0, Tuning::default()).await
     }
 
     /// Makes reports of usage wait until the result is dropped.
@@ -115,7 +120,7 @@ impl TemporaryNode {
         self.node.limiter().usage.block_reports()
     }
 
-    async fn start(bootstrap_expect: usize) -> Self {
+    async fn start(bootstrap_expect: usize, tuning: Tuning) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (disk, lock) = Disk::open(dir.path()).unwrap();
         let datagrams = UdpDatagrams::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
@@ -128,7 +133,7 @@ impl TemporaryNode {
             first_policies: vec![DefaultLimit { limit: 2, window: Duration::from_hours(24) }.policy(), bucket_policy()],
             counters_max: 100_000,
             disk_reserve: 0,
-            tuning: Tuning::default(),
+            tuning,
             replacing: ReplacementRules::default(),
             drain: Duration::ZERO,
         };

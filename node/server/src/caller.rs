@@ -1,10 +1,11 @@
 //! The callers of an API. All APIs get their decisions here, and all decisions are counted.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quorate_api::http::{UnrecordedReason, policy_ref};
+use quorate_api::http::{ENTRIES_MAX, UnrecordedReason, policy_ref};
 use quorate_limits::binding::{BindingLookup, BindingRef};
 use quorate_limits::{Algorithm, AppliedOverride, Level, Limit, Request};
 use quorate_node_platform::{Platform as _, Tokio};
@@ -148,7 +149,20 @@ impl Caller {
 
     /// Counts a report that no limit has taken, and returns why. The log names its domain, because a gateway shows no answer.
     pub fn check_report(&self, request: &Request, verdict: &Verdict) -> Option<UnrecordedReason> {
-        let reason = unrecorded(request, verdict)?;
+        let (reason, missing) = (unrecorded(request, verdict), missing_keys(request, verdict));
+        if !missing.is_empty() {
+            // Even if another policy has taken it.
+            self.metrics.count_unrecorded(UnrecordedReason::ExemptWithoutKeys);
+            if Tokio::is_due(&mut self.unrecorded_logged.lock(), LOG_INTERVAL) {
+                tracing::warn!(
+                    domain = ?request.domain,
+                    ?missing,
+                    "a report was exempt from accounts, but lacks keys that could select another override; send these keys"
+                );
+            }
+            return reason.map(|_| UnrecordedReason::ExemptWithoutKeys);
+        }
+        let reason = reason?;
         self.metrics.count_unrecorded(reason);
         if reason != UnrecordedReason::Exempt && Tokio::is_due(&mut self.unrecorded_logged.lock(), LOG_INTERVAL) {
             tracing::warn!(
@@ -160,7 +174,24 @@ impl Caller {
     }
 }
 
-/// Why no limit has taken a report. `None` also for one that a policy matches, but that has nothing to take.
+/// The keys that a report lacks, and that overrides test in the policies with accounts that exempt it. An account supplies
+/// such keys only to a report that is not exempt, so the exemption may not be meant for this client.
+pub(super) fn missing_keys<'a>(request: &Request, verdict: &'a Verdict) -> Vec<&'a str> {
+    let mut missing = BTreeSet::new();
+    for (policy, descriptor, overridden) in verdict.policies() {
+        if policy.options.accounts.is_some()
+            && overridden.as_ref().is_some_and(AppliedOverride::is_exempt)
+            && let Some(descriptor) = request.descriptors.get(descriptor)
+        {
+            let tested = verdict.rules().override_keys(policy);
+            missing.extend(tested.into_iter().filter(|key| descriptor.value(key).is_none()));
+        }
+    }
+    missing.into_iter().take(ENTRIES_MAX).collect()
+}
+
+/// Why no limit has taken a report. `None` also for one whose amounts are all 0. One without any hits or costs is a
+/// mistake: a check has one hit by default, but a report has none.
 fn unrecorded(request: &Request, verdict: &Verdict) -> Option<UnrecordedReason> {
     let (mut is_matched, mut is_excused) = (false, false);
     for (policy, descriptor, overridden) in verdict.policies() {
@@ -186,7 +217,8 @@ fn unrecorded(request: &Request, verdict: &Verdict) -> Option<UnrecordedReason> 
     let mut descriptors = request.descriptors.iter();
     let has_spent =
         descriptors.any(|it| it.hits.unwrap_or(request.hits) > 0 || it.costs.iter().any(|(_, cost)| cost > 0));
-    has_spent.then_some(UnrecordedReason::NoLimit)
+    let is_empty = request.descriptors.iter().all(|it| it.hits.is_none() && it.costs.is_empty());
+    (has_spent || is_empty).then_some(UnrecordedReason::NoLimit)
 }
 
 pub(super) fn unknown_binding(wanted: &BindingRef) -> String {

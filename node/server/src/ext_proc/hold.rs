@@ -25,7 +25,7 @@ impl Hold {
         let (end, ended) = oneshot::channel();
         let task = tokio::spawn(async move {
             let name = &reserved.binding.name;
-            match reserved.keep(&processor.node, ended).await {
+            match reserved.keep(&processor.node, &processor.callers, ended).await {
                 Ok(outcome) => processor.metrics.count(name, outcome),
                 Err(why) => processor.metrics.count_lost(name, &why),
             }

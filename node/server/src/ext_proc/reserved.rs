@@ -11,6 +11,7 @@ use quorate_node_replica::node::Node;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use crate::caller::Caller;
 use crate::http::DECISION_DEADLINE;
 use crate::metrics::CostOutcome;
 
@@ -46,6 +47,7 @@ impl Reserved {
     pub async fn keep(
         &self,
         node: &Node<Tokio>,
+        callers: &Caller,
         mut ended: oneshot::Receiver<Settlement>,
     ) -> Result<Option<CostOutcome>, String> {
         let mut id = self.id;
@@ -63,7 +65,7 @@ impl Reserved {
             id = next;
         }
         let (costs, outcome) = ended.await.unwrap_or_default();
-        Box::pin(self.report(node, id, costs)).await.map(|()| outcome)
+        Box::pin(self.report(node, callers, id, costs)).await.map(|()| outcome)
     }
 
     /// A reservation expires if the cluster is unavailable for most of its time.
@@ -92,7 +94,13 @@ impl Reserved {
     }
 
     /// Charges the costs of a response that has no reservation any more.
-    async fn report(&self, node: &Node<Tokio>, expired: ReservationId, costs: Costs) -> Result<(), String> {
+    async fn report(
+        &self,
+        node: &Node<Tokio>,
+        callers: &Caller,
+        expired: ReservationId,
+        costs: Costs,
+    ) -> Result<(), String> {
         if costs.is_empty() {
             return Ok(());
         }
@@ -102,7 +110,11 @@ impl Reserved {
         }
         let key = Some(self.key(node, "report", expired));
         let reported = until_answered(|| node.limiter().report(&request, key, DECISION_DEADLINE)).await?;
-        reported.map(drop).map_err(|_| "reservations have used up their memory in this cluster".to_owned())
+        let report = reported.map_err(|_| "reservations have used up their memory in this cluster")?;
+        if !report.is_repeated {
+            callers.check_report(&request, &report.verdict);
+        }
+        Ok(())
     }
 
     /// An idempotency key, so that a step after this reservation counts once however often it is sent.

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckBody, ReportBody, UnrecordedReason, parse_body};
-use quorate_limits::Request;
+use quorate_limits::{Request, RequestKey, ReservationOutcome};
 use quorate_node_replica::admission::ReportVerdict;
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
@@ -17,6 +17,7 @@ use super::json_writer::JsonWriter;
 use super::locks::{ID_BYTES_MAX, text};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, holds};
 use crate::access::Sender;
+use crate::caller::missing_keys;
 use crate::headers;
 
 pub(super) async fn report(
@@ -38,14 +39,14 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
         return Err(bad_request(format!("hits: {} cannot be reported; give 0 or more", check.hits)));
     }
     let id = check.id.as_ref().map(|id| text("id", id, ID_BYTES_MAX)).transpose().map_err(bad_request)?;
-    let key = id.map(|id| {
-        // Reports have ids of their own, so that one can have the id of the check before it. No token has this name.
-        let sender = format!("{}\0report", sender.name());
-        doors.node.rules().request_key(&sender, &check.domain, &id, &serde_json::to_vec(&check).unwrap_or_default())
-    });
+    let keys = id.map(|id| request_keys(doors, sender, &id, &check)).unwrap_or_default();
     let mut request = bounded(check).map_err(bad_request)?;
     request.descriptors.iter_mut().for_each(|descriptor| descriptor.is_report = true);
-    Ok(match doors.node.limiter().report(&request, key, DECISION_DEADLINE).await {
+    let mut reported = doors.node.limiter().report(&request, keys.first().copied(), DECISION_DEADLINE).await;
+    if let (Ok(Err(ReservationOutcome::OtherRequest)), Some(other)) = (&reported, keys.get(1)) {
+        reported = doors.node.limiter().report(&request, Some(*other), DECISION_DEADLINE).await;
+    }
+    Ok(match reported {
         Ok(Ok(report)) => {
             doors.callers.check_request(&request, &report.verdict);
             let reason = if report.is_repeated {
@@ -67,6 +68,28 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
     })
 }
 
+/// The idempotency key of a report, to which the order of its entries and descriptors does not matter: a program may take them
+/// from a map. Then the key that a node of 0.4 gives it, if that differs.
+///
+/// The feature level must not choose between them. Nodes learn of a raise at different times, and after 60 s another key is
+/// billed again.
+fn request_keys(doors: &Doors, sender: &Sender, id: &str, report: &CheckBody) -> Vec<RequestKey> {
+    let mut sorted = report.clone();
+    for entries in &mut sorted.descriptors {
+        // A stable sort, because the first entry of a key counts.
+        entries.sort_by(|one, other| one.key.cmp(&other.key));
+    }
+    sorted.descriptors.sort();
+    let mut bodies = vec![&sorted, report];
+    bodies.dedup();
+    // Reports have ids of their own, so that one can have the id of the check before it. No token has this name.
+    let (sender, rules) = (format!("{}\0report", sender.name()), doors.node.rules());
+    let key = |body: &CheckBody| {
+        rules.request_key(&sender, &report.domain, id, &serde_json::to_vec(body).unwrap_or_default())
+    };
+    bodies.into_iter().map(key).collect()
+}
+
 /// Writes a [`ReportAnswer`](quorate_api::http::ReportAnswer).
 fn respond(request: &Request, report: &ReportVerdict, reason: Option<UnrecordedReason>) -> Response<Body> {
     let ReportVerdict { verdict, is_repeated } = report;
@@ -79,6 +102,8 @@ fn respond(request: &Request, report: &ReportVerdict, reason: Option<UnrecordedR
         json.value(r#","recorded":"#, &reason.is_none());
         json.value(r#","repeated":"#, is_repeated);
         json.optional(r#","reason":"#, reason.as_ref());
+        let missing = missing_keys(request, verdict);
+        json.optional(r#","missingKeys":"#, Some(&missing).filter(|missing| !missing.is_empty()));
         json.raw("}");
         let mut response = answer::raw(StatusCode::OK, body);
         headers::add_verdict(response.headers_mut(), verdict);

@@ -33,6 +33,11 @@ impl SingleNode {
         Self::of(TemporaryNode::ready().await)
     }
 
+    /// The same at a lower feature level.
+    pub async fn ready_at_level(feature_level: u32) -> Self {
+        Self::of(TemporaryNode::ready_at_level(feature_level).await)
+    }
+
     /// A node that waits for a call to bootstrap a cluster.
     pub async fn before_bootstrap() -> Self {
         Self::of(TemporaryNode::before_bootstrap().await)

@@ -159,7 +159,8 @@ describe! { ACCOUNTS:
     /// total; beyond that, the oldest events are dropped.
     EVENTS_BYTES = GAUGE "quorate_events_bytes" [];
     /// Reports that no limit took, so that they are not billed. `reason` is `no_policy` (none matches), `exempt` (an
-    /// override exempts the client) or `no_limit` (no matching limit takes its hits or any of its costs). See
+    /// override exempts the client), `no_limit` (no matching limit takes its hits or any of its costs) or
+    /// `exempt_without_keys` (it is exempt from accounts, but lacks keys that could select another override). See
     /// docs/guides/runbook.md#reports-are-not-recorded.
     UNRECORDED_REPORTS_TOTAL = COUNTER "quorate_unrecorded_reports_total" ["door", "reason"];
     /// Reports that charged nothing, because their `id` had already counted.

@@ -25,7 +25,7 @@ pub struct DoorMetrics {
     pub unused_costs: IntCounter,
     pub uncounted: UncountedRequests,
     /// By [`UnrecordedReason`].
-    unrecorded_reports: [IntCounter; 3],
+    unrecorded_reports: [IntCounter; 4],
     by_policy: Arc<PolicyCounters>,
     door: &'static str,
 }
@@ -43,7 +43,7 @@ impl Metrics {
             invalid_addresses: self.invalid_addresses.with_label_values(&[door]),
             unused_costs: self.unused_costs.with_label_values(&[door]),
             uncounted: UncountedRequests::new(&self.uncounted, door),
-            unrecorded_reports: ["no_policy", "exempt", "no_limit"]
+            unrecorded_reports: ["no_policy", "exempt", "no_limit", "exempt_without_keys"]
                 .map(|reason| self.unrecorded_reports.with_label_values(&[door, reason])),
             by_policy: Arc::clone(&self.by_policy),
             door,
@@ -59,11 +59,12 @@ impl DoorMetrics {
     }
 
     pub fn count_unrecorded(&self, reason: UnrecordedReason) {
-        let [no_policy, exempt, no_limit] = &self.unrecorded_reports;
+        let [no_policy, exempt, no_limit, exempt_without_keys] = &self.unrecorded_reports;
         match reason {
             UnrecordedReason::NoPolicy => no_policy.inc(),
             UnrecordedReason::Exempt => exempt.inc(),
             UnrecordedReason::NoLimit => no_limit.inc(),
+            UnrecordedReason::ExemptWithoutKeys => exempt_without_keys.inc(),
         }
     }
 

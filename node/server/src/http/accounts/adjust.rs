@@ -3,10 +3,10 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::accounts::{ADJUSTMENT_ID_BYTES_MAX, AdjustAnswer, AdjustBody, NOTE_BYTES_MAX};
+use quorate_api::accounts::{ADJUSTMENT_ID_BYTES_MAX, AdjustAnswer, AdjustBody, NOTE_BYTES_MAX, PeriodAnswer};
 use quorate_api::http::{ENTRIES_MAX, ErrorCode, parse_body, policy_ref};
 use quorate_limits::long_value::COUNTED_BYTES_MAX;
-use quorate_limits::{AccountChange, AccountOutcome, Booked, Limit, PeriodSpan, Policy, PolicyName, TOTAL_MAX};
+use quorate_limits::{AccountChange, AccountOutcome, Booked, Date, Limit, PeriodSpan, Policy, PolicyName, TOTAL_MAX};
 use quorate_node_replica::admission::{AdjustRequest, UnavailableReason};
 
 use super::{Refusal, audited, current};
@@ -42,7 +42,23 @@ pub(super) async fn adjust(
         check_name(&doors, &sender, page.policy(), &request).await?;
     }
     let outcome = doors.node.limiter().adjust(&request, CHANGE_DEADLINE).await;
-    Ok(audited(outcome.map_err(Refusal::from).and_then(|outcome| respond(outcome, request.policy)), asked))
+    let ended = match &outcome {
+        Ok(AccountOutcome::Booked(booked)) if booked.is_repeated => ended_period(&doors, &request).await,
+        _ => None,
+    };
+    Ok(audited(outcome.map_err(Refusal::from).and_then(|outcome| respond(outcome, request.policy, ended)), asked))
+}
+
+/// The period that an earlier adjustment with this id has changed, if that has ended. The open one would look as if the change
+/// had been lost.
+async fn ended_period(doors: &Doors, request: &AdjustRequest) -> Option<PeriodAnswer> {
+    let page = doors.node.limiter().account(&request.policy, &request.client).await.ok()??;
+    let first = page.adjustments.iter().find(|adjustment| adjustment.id == request.id)?;
+    let start = first.trace.as_ref()?.start;
+    let ended = page.periods(PeriodSpan::Ended { after: start, by: Date(u64::MAX) }).map(|(_, period)| period);
+    // A retired limit may have the same name and start.
+    let changed = ended.filter(|period| period.name == first.name && period.start == start);
+    changed.min_by_key(|period| period.is_retired).as_ref().map(Into::into)
 }
 
 /// The adjustment within its bounds.
@@ -114,10 +130,14 @@ fn has_unseen_characters(value: &str) -> bool {
     value.trim() != value || value.contains(is_invisible)
 }
 
-fn respond(outcome: AccountOutcome, policy: PolicyName) -> Result<Response<Body>, Refusal> {
+fn respond(
+    outcome: AccountOutcome,
+    policy: PolicyName,
+    ended_period: Option<PeriodAnswer>,
+) -> Result<Response<Body>, Refusal> {
     let adjusted = |Booked { period, before, is_repeated }| {
         let (period, before) = (period.as_ref().map(Into::into), before.map(Into::into));
-        answer::json(StatusCode::OK, &AdjustAnswer { period, repeated: is_repeated, before })
+        answer::json(StatusCode::OK, &AdjustAnswer { period, repeated: is_repeated, before, ended_period })
     };
     Ok(match outcome {
         AccountOutcome::Booked(booked) => adjusted(*booked),

@@ -83,10 +83,7 @@ async fn next_page(mut scan: AdjustmentScan, limit: usize) -> Result<AdjustmentL
     while scan.next.is_some() {
         for (at, adjustment) in scan.read().await? {
             if adjustments.len() == limit || bytes >= PAGE_TEXT_BYTES {
-                return Ok(AdjustmentList {
-                    adjustments,
-                    next: Some(Cursor { at, is_past_client: false }.to_string()),
-                });
+                return Ok(AdjustmentList { adjustments, next: Some(Cursor { at, ..Cursor::default() }.to_string()) });
             }
             let client = adjustment.client.as_deref().unwrap_or_default();
             bytes += client.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();

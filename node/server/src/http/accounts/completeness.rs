@@ -26,7 +26,7 @@ impl From<Pending> for Reason {
             ),
             Pending::NotFinal => (
                 "not_final",
-                "a period in the span has a reservation that can still be settled; ask again when it is settled or has expired",
+                "a period in the span has a reservation that can still be settled, or the cluster is still checking its accounts after an upgrade; ask again later",
             ),
         };
         Self { name, text }
@@ -54,7 +54,7 @@ impl From<Lost> for Reason {
             ),
             Lost::Unnamed => (
                 "unnamed",
-                "some use from before the policy got accounts belongs to clients that sent no request afterwards, so it has no row",
+                "some use was counted while the policy had no accounts, and has no row; compare with your own records",
             ),
         };
         Self { name, text }

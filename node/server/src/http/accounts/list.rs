@@ -34,7 +34,7 @@ pub(super) async fn list(
         ListQuery::parse(query.as_deref(), Listed::Periods)?;
     let page = selected(&doors, &sender, &PolicyName { namespace, name }, &mut filter).await?;
     let (names, table) = (page.names(), csv.map(|options| Table { keys: page.keys(), options }));
-    let mut scan = Scan::new(doors, sender, page, filter, after.unwrap_or_default());
+    let mut scan = Scan::new(doors, sender, page, filter, after);
     if must_be_complete {
         check_not_pending(&scan)?;
     }
@@ -58,10 +58,7 @@ pub(super) async fn list(
         return Ok(with_headers(csv::respond(text.into()), verdict));
     }
     if scan.of_client().is_some() && top.is_none() {
-        // Of several periods with one name, libraries keep the last.
-        periods.sort_by_key(|period| {
-            (names.iter().position(|name| **name == *period.name), !period.is_retired, period.start)
-        });
+        periods.sort_by_key(|period| (names.iter().position(|name| **name == *period.name), period.start));
     }
     let list = PeriodList {
         periods: periods.iter().map(Into::into).collect(),
@@ -103,14 +100,18 @@ async fn next_page(scan: &mut Scan, limit: usize) -> Result<Vec<AccountPeriod>, 
 /// The periods that have used the largest part of their limits, that one first.
 async fn nearest(scan: &mut Scan, count: usize) -> Result<Vec<AccountPeriod>, Refusal> {
     let mut nearest: Vec<AccountPeriod> = Vec::new();
-    scan.run(|period| {
-        if nearest.len() < count || nearest.last().is_some_and(|last| by_nearness(&period, last).is_lt()) {
-            nearest.truncate(count - 1);
-            nearest.insert(nearest.partition_point(|other| by_nearness(other, &period).is_le()), period);
-        }
-        ControlFlow::Continue(())
-    })
-    .await?;
+    // There are no pages, so a lookup could not be bounded otherwise.
+    scan.skip_others();
+    while scan.next.is_some() {
+        scan.run(|period| {
+            if nearest.len() < count || nearest.last().is_some_and(|last| by_nearness(&period, last).is_lt()) {
+                nearest.truncate(count - 1);
+                nearest.insert(nearest.partition_point(|other| by_nearness(other, &period).is_le()), period);
+            }
+            ControlFlow::Continue(())
+        })
+        .await?;
+    }
     Ok(nearest)
 }
 
@@ -138,14 +139,19 @@ fn pieces(scan: Scan, table: Table) -> impl futures::Stream<Item = io::Result<St
     stream::try_unfold((table.head_of_periods(), scan, table), async |(mut text, mut scan, table)| {
         let is_complete = |scan: &Scan| scan.completeness.as_ref().is_some_and(Completeness::is_complete);
         let was_complete = is_complete(&scan);
-        let filled = scan.run(|period| {
-            if text.len() >= PIECE_BYTES {
-                return ControlFlow::Break(());
+        while scan.next.is_some() {
+            let filled = scan.run(|period| {
+                if text.len() >= PIECE_BYTES {
+                    return ControlFlow::Break(());
+                }
+                table.push_period(&mut text, &period);
+                ControlFlow::Continue(())
+            });
+            filled.await.map_err(|_| io::Error::other("the accounts can no longer be read"))?;
+            if !text.is_empty() {
+                break;
             }
-            table.push_period(&mut text, &period);
-            ControlFlow::Continue(())
-        });
-        filled.await.map_err(|_| io::Error::other("the accounts can no longer be read"))?;
+        }
         if was_complete && !is_complete(&scan) {
             return Err(io::Error::other("periods were dropped or deleted during the export"));
         }

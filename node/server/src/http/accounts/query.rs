@@ -163,17 +163,38 @@ pub(super) fn count(parameter: &str, value: &str) -> Result<usize, String> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cursor {
     pub at: AccountPosition,
-    /// Whether the list has passed the accounts of the client that it names, and continues with retired ones.
-    pub is_past_client: bool,
+    pub stage: Stage,
 }
 
-const PAST_CLIENT: &str = "r";
+/// Which accounts a list visits. One that names a client passes through several stages, and any other stays in the first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// All accounts of the client.
+    #[default]
+    Own,
+    /// These two replace `Own` if a retired period has the name of a present one.
+    OwnPresent,
+    OwnRetired,
+    /// The retired accounts that have further keys.
+    Others,
+}
+
+impl Stage {
+    /// The end of its cursors. It is not a hex digit.
+    fn suffix(self) -> &'static str {
+        match self {
+            Self::Own => "",
+            Self::OwnPresent => "p",
+            Self::OwnRetired => "r",
+            Self::Others => "o",
+        }
+    }
+}
 
 impl fmt::Display for Cursor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (AccountPosition { account, period }, suffix) =
-            (self.at, if self.is_past_client { PAST_CLIENT } else { "" });
-        write!(formatter, "{:032x}{period:08x}{suffix}", u128::from_be_bytes(account))
+        let AccountPosition { account, period } = self.at;
+        write!(formatter, "{:032x}{period:08x}{}", u128::from_be_bytes(account), self.stage.suffix())
     }
 }
 
@@ -181,11 +202,12 @@ impl FromStr for Cursor {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let digits = text.strip_suffix(PAST_CLIENT);
-        let at = position(digits.unwrap_or(text)).ok_or("after: is no cursor; give `next` of the page before")?;
-        Ok(Self { at, is_past_client: digits.is_some() })
+        let parse = |stage: Stage| Some(Self { at: position(text.strip_suffix(stage.suffix())?)?, stage });
+        STAGES.into_iter().find_map(parse).ok_or("after: is no cursor; give `next` of the page before")
     }
 }
+
+const STAGES: [Stage; 4] = [Stage::Own, Stage::OwnPresent, Stage::OwnRetired, Stage::Others];
 
 fn position(digits: &str) -> Option<AccountPosition> {
     let (account, period) = digits.split_at_checked(32).filter(|(_, period)| period.len() == 8)?;
@@ -209,7 +231,7 @@ mod tests {
     #[test]
     fn cursor_gives_its_position() {
         let at = AccountPosition { account: *b"\0sixteen  bytes\xff", period: 7 };
-        for cursor in [false, true].map(|is_past_client| Cursor { at, is_past_client }) {
+        for cursor in STAGES.map(|stage| Cursor { at, stage }) {
             assert_eq!(
                 ListQuery::parse(Some(&format!("after={cursor}")), Listed::Periods).unwrap().after,
                 Some(cursor)

@@ -4,92 +4,167 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use quorate_limits::{AccountPage, AccountPeriod, Completeness, PolicyName};
+use quorate_limits::{AccountPage, AccountPeriod, AccountPosition, Completeness, PeriodSpan, PolicyName};
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::TimeSlice;
 
-use super::query::{Cursor, Filter};
+use super::query::{Cursor, Filter, Stage};
 use super::{Refusal, completeness, visible};
 use crate::access::Sender;
 use crate::http::Doors;
+
+/// How many steps one page of a named client takes at most. Each visits up to 256 accounts.
+const LOOKUP_STEPS_MAX: usize = 16;
 
 pub(super) struct Scan {
     doors: Arc<Doors>,
     sender: Sender,
     policy: PolicyName,
     filter: Filter,
-    /// The accounts of the one client that the filter names. They come first, because libraries read only one page for a client.
-    of_client: Option<AccountPage>,
-    /// Whether no others are read. Otherwise retired accounts with further keys may be wanted too.
-    is_lookup: bool,
+    lookup: Option<Lookup>,
     /// The first position that was not visited; `None` after the last.
     pub next: Option<Cursor>,
     /// What any page so far has said against the list. `None` for open periods, and below feature level 5.
     pub completeness: Option<Completeness>,
 }
 
+/// The accounts of the one client that a filter names. They are found without a visit of any other.
+struct Lookup {
+    page: AccountPage,
+    /// In the order of their positions.
+    periods: Vec<(AccountPosition, AccountPeriod)>,
+    /// Whether retired accounts with further keys may be wanted too.
+    has_others: bool,
+}
+
 impl Scan {
     /// `page` has the accounts of the filter's client, if it names one.
-    pub fn new(doors: Arc<Doors>, sender: Sender, page: AccountPage, filter: Filter, from: Cursor) -> Self {
+    pub fn new(doors: Arc<Doors>, sender: Sender, page: AccountPage, filter: Filter, after: Option<Cursor>) -> Self {
         let policy = page.policy().name.clone();
         let is_named = page.policy().count_by.iter().all(|key| filter.client.iter().any(|(given, _)| given == key));
-        let is_lookup = is_named && page.is_whole(&filter.client);
         let completeness = page.completeness(filter.span, filter.name.as_deref());
-        let of_client = is_named.then_some(page);
-        Self { doors, sender, policy, filter, of_client, is_lookup, next: Some(from), completeness }
+        let lookup = is_named.then(|| Lookup::new(page, &filter));
+        let stage = lookup.as_ref().map_or(Stage::Own, |lookup| lookup.first_stage(&filter));
+        let next = after.or(Some(Cursor { stage, ..Cursor::default() }));
+        Self { doors, sender, policy, filter, lookup, next, completeness }
     }
 
     pub fn of_client(&self) -> Option<&AccountPage> {
-        self.of_client.as_ref()
+        self.lookup.as_ref().map(|lookup| &lookup.page)
+    }
+
+    /// If the filter names a client, leaves out the retired accounts that have further keys.
+    pub fn skip_others(&mut self) {
+        if let Some(lookup) = &mut self.lookup {
+            lookup.has_others = false;
+        }
     }
 
     /// Passes the next periods to `take`, until that breaks or none is left. The period at which it breaks comes again.
+    ///
+    /// For a named client it may end sooner: after a bounded number of steps, and after a stage of its own open periods.
     pub async fn run(&mut self, mut take: impl FnMut(AccountPeriod) -> ControlFlow<()>) -> Result<(), Refusal> {
-        let own_accounts = self.run_client(&mut take);
-        let (filter, has_client) = (&self.filter, self.of_client.is_some());
-        while let Some(Cursor { at: from, .. }) = self.next.filter(|next| next.is_past_client || !has_client) {
-            // However many clients read, together they take only one turn among the requests of a thread.
-            let _turn = self.doors.scanning.lock().await;
-            let page =
-                visible(self.doors.node.limiter().accounts(&self.policy, from).await?, &self.policy, &self.sender)?;
-            if let Some(verdict) = &mut self.completeness {
-                completeness::add(verdict, page.completeness(filter.span, filter.name.as_deref()).unwrap_or_default());
-            }
-            let mut slice = TimeSlice::<Tokio>::begin();
-            for (at, period) in page.periods(filter.span) {
-                if at >= from
-                    && filter.has_client(&period.client)
-                    && !own_accounts.contains(&at.account)
-                    && let Some(period) = filter.select(&page.policy().domain, period)
-                    && take(period).is_break()
-                {
-                    self.next = Some(Cursor { at, is_past_client: has_client });
-                    return Ok(());
+        let steps_max = if self.lookup.is_some() { LOOKUP_STEPS_MAX } else { usize::MAX };
+        for _ in 0..steps_max {
+            let Some(from) = self.next else { break };
+            let flow = match &self.lookup {
+                Some(lookup) if from.stage != Stage::Others => {
+                    let stop = lookup.visit(&self.filter, from, &mut take);
+                    self.next = stop.or_else(|| lookup.after(from.stage));
+                    // Programs read only the first page for a client's account.
+                    if stop.is_some() || self.filter.span == PeriodSpan::Open {
+                        ControlFlow::Break(())
+                    } else {
+                        ControlFlow::Continue(())
+                    }
                 }
-                slice.yield_if_over().await;
+                _ => self.visit_page(from, &mut take).await?,
+            };
+            if flow.is_break() {
+                break;
             }
-            self.next = page.next.map(|at| Cursor { at, is_past_client: has_client });
-            tokio::task::yield_now().await;
         }
         Ok(())
     }
 
-    /// The same for the named client, if there is one. Returns its accounts.
-    fn run_client(&mut self, take: &mut impl FnMut(AccountPeriod) -> ControlFlow<()>) -> BTreeSet<[u8; 16]> {
-        let Some(page) = &self.of_client else { return BTreeSet::new() };
+    /// Visits the next few accounts of the policy.
+    async fn visit_page(
+        &mut self,
+        from: Cursor,
+        take: &mut impl FnMut(AccountPeriod) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, Refusal> {
+        // However many clients read, together they take only one turn among the requests of a thread.
+        let _turn = self.doors.scanning.lock().await;
+        let page = self.doors.node.limiter().accounts(&self.policy, from.at).await?;
+        let (page, filter) = (visible(page, &self.policy, &self.sender)?, &self.filter);
+        if let Some(verdict) = &mut self.completeness {
+            completeness::add(verdict, page.completeness(filter.span, filter.name.as_deref()).unwrap_or_default());
+        }
+        let own_accounts: BTreeSet<_> =
+            self.lookup.iter().flat_map(|lookup| &lookup.periods).map(|(at, _)| at.account).collect();
+        let mut slice = TimeSlice::<Tokio>::begin();
+        for (at, period) in page.periods(filter.span) {
+            if at >= from.at
+                && filter.has_client(&period.client)
+                && !own_accounts.contains(&at.account)
+                && let Some(period) = filter.select(&page.policy().domain, period)
+                && take(period).is_break()
+            {
+                self.next = Some(Cursor { at, ..from });
+                return Ok(ControlFlow::Break(()));
+            }
+            slice.yield_if_over().await;
+        }
+        self.next = page.next.map(|at| Cursor { at, ..from });
+        tokio::task::yield_now().await;
+        Ok(ControlFlow::Continue(()))
+    }
+}
+
+impl Lookup {
+    fn new(page: AccountPage, filter: &Filter) -> Self {
         // The lookup has compared the values, and knows that an address stands for its network.
         let has_keys = |period: &AccountPeriod| {
-            self.filter.client.iter().all(|(key, _)| period.client.iter().any(|(own, _)| own == key))
+            filter.client.iter().all(|(key, _)| period.client.iter().any(|(own, _)| own == key))
         };
-        let mut periods: Vec<_> = page.periods(self.filter.span).filter(|(_, period)| has_keys(period)).collect();
+        let mut periods: Vec<_> = page.periods(filter.span).filter(|(_, period)| has_keys(period)).collect();
         periods.sort_by_key(|(at, _)| *at);
-        let accounts = periods.iter().map(|(at, _)| at.account).collect();
-        if let Some(from) = self.next.filter(|next| !next.is_past_client) {
-            let stop = periods.into_iter().filter(|(at, _)| *at >= from.at).find_map(|(at, period)| {
-                take(self.filter.select(&page.policy().domain, period)?).is_break().then_some(Cursor { at, ..from })
-            });
-            self.next = stop.or((!self.is_lookup).then(|| Cursor { is_past_client: true, ..Cursor::default() }));
-        }
-        accounts
+        Self { has_others: !page.is_whole(&filter.client), page, periods }
+    }
+
+    /// Of several open periods with one name, some programs take the first and others the last. So a retired one must not share
+    /// a page with the present one.
+    fn first_stage(&self, filter: &Filter) -> Stage {
+        let names = |is_retired: bool| -> BTreeSet<_> {
+            let periods = self.periods.iter().filter(|(_, period)| period.is_retired == is_retired);
+            periods.map(|(_, period)| &period.name).collect()
+        };
+        let is_ambiguous = filter.span == PeriodSpan::Open && !names(true).is_disjoint(&names(false));
+        if is_ambiguous { Stage::OwnPresent } else { Stage::Own }
+    }
+
+    /// Passes the periods of one stage to `take`. Returns the position at which that breaks.
+    fn visit(
+        &self,
+        filter: &Filter,
+        from: Cursor,
+        take: &mut impl FnMut(AccountPeriod) -> ControlFlow<()>,
+    ) -> Option<Cursor> {
+        let is_in_stage = |period: &AccountPeriod| match from.stage {
+            Stage::OwnPresent => !period.is_retired,
+            Stage::OwnRetired => period.is_retired,
+            Stage::Own | Stage::Others => true,
+        };
+        self.periods.iter().filter(|(at, period)| *at >= from.at && is_in_stage(period)).find_map(|(at, period)| {
+            let period = filter.select(&self.page.policy().domain, period.clone())?;
+            take(period).is_break().then_some(Cursor { at: *at, ..from })
+        })
+    }
+
+    /// Where the stage after this one begins.
+    fn after(&self, stage: Stage) -> Option<Cursor> {
+        let stage =
+            if stage == Stage::OwnPresent { Stage::OwnRetired } else { self.has_others.then_some(Stage::Others)? };
+        Some(Cursor { stage, ..Cursor::default() })
     }
 }

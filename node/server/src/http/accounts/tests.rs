@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::http::Method;
-use quorate_limits::feature_level::INVOICES;
+use quorate_limits::feature_level::{self, INVOICES};
 use serde_json::{Value, json};
 
 use crate::http::testing::{Answer, SingleNode, ask};
@@ -15,8 +15,12 @@ struct Shop(SingleNode);
 impl Shop {
     /// A node with the policy `default/p` of this spec.
     async fn with(spec: Value) -> Self {
-        let shop = Self(SingleNode::ready().await);
-        let is_ready = || shop.0.node.feature_level().0 >= INVOICES && shop.0.node.status().date.is_some();
+        Self::at_level(INVOICES, spec).await
+    }
+
+    async fn at_level(level: u32, spec: Value) -> Self {
+        let shop = Self(SingleNode::ready_at_level(level).await);
+        let is_ready = || shop.0.node.feature_level().0 == level && shop.0.node.status().date.is_some();
         let ready = async {
             while !is_ready() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -57,6 +61,18 @@ impl Shop {
             all.extend(page[field].as_array().unwrap().iter().cloned());
             let Some(next) = page["next"].as_str() else { return all };
             assert!(all.len() < 100, "the pages repeat: {all:?}");
+            after = format!("&after={next}");
+        }
+    }
+
+    /// The `used` of the periods on each page.
+    async fn used_by_page(&self, query: &str) -> Value {
+        let (mut pages, mut after) = (Vec::new(), String::new());
+        loop {
+            let page = self.list(&format!("{query}{after}")).await;
+            pages.push(each(&page["periods"], "/used"));
+            let Some(next) = page["next"].as_str() else { return pages.into() };
+            assert!(pages.len() < 100, "the pages repeat: {pages:?}");
             after = format!("&after={next}");
         }
     }
@@ -180,18 +196,18 @@ async fn retired_rows_are_listed_and_deleted_by_any_of_their_keys() {
     assert_eq!(written["warnings"][0]["name"], "default/p", "{written}");
     shop.report("org=a", 5).await;
 
-    let list = shop.list("?key.org=a").await;
-    assert_eq!(each(&list["periods"], "/used"), json!([70, 70, 70, 5]));
-    assert_eq!(each(&list["periods"], "/retired"), json!([true, true, true, null]));
-    assert_eq!(list["adjustments"], json!([]));
-    assert_eq!(each(&shop.paged("?key.org=a", "periods").await.into(), "/used"), json!([5, 70, 70, 70]));
+    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[5], [70, 70, 70]]));
+    assert_eq!(shop.list("?key.org=a").await["adjustments"], json!([]));
+    let periods = shop.paged("?key.org=a", "periods").await.into();
+    assert_eq!(each(&periods, "/used"), json!([5, 70, 70, 70]));
+    assert_eq!(each(&periods, "/retired"), json!([null, true, true, true]));
     assert_eq!(shop.lines("?key.org=a&format=csv").await.len(), 1 + 4);
     assert_eq!(each(&shop.list("?top=2").await["periods"], "/used"), json!([5, 70]));
 
     assert_eq!(shop.delete("").await.status, 400);
     assert_eq!(ok(&shop.delete("?key.team=3").await), json!({"deleted": true, "retired": 1}));
     assert_eq!(ok(&shop.delete("?key.org=a&key.team=2").await), json!({"deleted": true}));
-    assert_eq!(each(&shop.list("?key.org=a").await["periods"], "/used"), json!([70, 5]));
+    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[5], [70]]));
     assert_eq!(ok(&shop.delete("?key.org=a").await), json!({"deleted": true, "retired": 1}));
     assert_eq!(ok(&shop.delete("?key.org=a").await), json!({"deleted": false}));
     assert_eq!(each(&shop.list("").await["periods"], "/client"), json!([{"org": "b", "team": "1"}]));
@@ -205,9 +221,135 @@ async fn key_that_only_retired_rows_have_never_selects_the_present_account() {
     shop.report("org=a team=1 user=u", 70).await;
     shop.put("p", credit(&["org"])).await;
     shop.report("org=a", 5).await;
-    assert_eq!(each(&shop.list("?key.org=a&key.team=1").await["periods"], "/used"), json!([70]));
+    assert_eq!(shop.used_by_page("?key.org=a&key.team=1").await, json!([[], [70]]));
     assert_eq!(ok(&shop.delete("?key.org=a&key.team=1").await), json!({"deleted": true, "retired": 1}));
     assert_eq!(each(&shop.list("").await["periods"], "/used"), json!([5]));
+}
+
+/// Of the libraries of 0.4.0, which read only that page, one takes the first period of a name, and two take the last.
+#[tokio::test(flavor = "multi_thread")]
+async fn first_page_of_a_client_has_no_retired_row_next_to_its_successor() {
+    let shop = Shop::with(credit(&["org"])).await;
+    shop.report("org=a", 70).await;
+    let mut spec = credit(&["org"]);
+    spec["limits"][0]["name"] = "wallet".into();
+    shop.put("p", spec.clone()).await;
+    shop.report("org=a", 5).await;
+    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[5, 70]]), "the names differ");
+
+    spec["limits"][0]["unit"] = "usd".into();
+    shop.put("p", spec).await;
+    ok(&shop.post("/v1/report", "org=a", json!({"costs": {"usd": 3}})).await);
+    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[3], [5, 70]]));
+    assert_eq!(shop.paged("?key.org=a", "periods").await.len(), 3);
+    assert_eq!(shop.lines("?key.org=a&format=csv").await.len(), 1 + 3);
+    assert_eq!(each(&shop.list("?key.org=a&top=9").await["periods"], "/used"), json!([3, 70, 5]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lookup_visits_a_bounded_number_of_accounts_for_each_page() {
+    // With 8 limits, they have more accounts than one page visits.
+    const TEAMS: u64 = 600;
+    let counted_by = |keys: &[&str]| {
+        let limit = |number| json!({"name": format!("credit-{number}"), "algorithm": "Balance", "limit": 100});
+        json!({"countBy": keys, "limits": (0..8).map(limit).collect::<Value>(), "accounts": {}})
+    };
+    let shop = Shop::with(counted_by(&["org", "team"])).await;
+    for first in (0..TEAMS).step_by(100) {
+        let check = |team| json!({"domain": "shop", "descriptors": [descriptor(&format!("org={team} team=1"))]});
+        let checks: Value = (first..first + 100).map(check).collect();
+        ok(&ask(&shop.0.data, Method::POST, "/v1/check", json!({"checks": checks}).to_string()).await);
+    }
+    shop.put("p", counted_by(&["org"])).await;
+    shop.report("org=7", 5).await;
+    let pages = shop.used_by_page("?key.org=7").await;
+    let [own, first, second] = &pages.as_array().unwrap()[..] else { panic!("{pages}") };
+    assert_eq!(own, &json!(vec![5; 8]));
+    assert_eq!(first.as_array().unwrap().len() + second.as_array().unwrap().len(), 8, "{pages}");
+    assert_eq!(&each(&shop.list("?key.org=7&top=99").await["periods"], "/used"), own);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn at_level_4_each_new_field_is_refused_and_changes_nothing() {
+    let shop = Shop::at_level(feature_level::ACCOUNTS, credit(&["org", "team"])).await;
+    let grant_with = |field: &str, text: String| {
+        let mut body = json!({"id": "1", "client": {"org": "a", "team": "1"}, "name": "credit", "grant": 5});
+        body[field] = text.into();
+        body
+    };
+    let ended = "?endedBy=2020-01-01T00:00:00Z";
+    for (refused, what) in [
+        (shop.adjust(grant_with("note", "goodwill".into())).await, "note"),
+        (shop.adjust(grant_with("id", "x".repeat(65))).await, "an id of more than 64 bytes"),
+        (shop.get(&format!("{ACCOUNTS}{ended}&complete=true")).await, "complete=true"),
+        (shop.get(&format!("{ACCOUNTS}{ended}&complete=true&format=csv")).await, "complete=true"),
+    ] {
+        let error = refused.json();
+        assert_eq!((refused.status.as_u16(), &error["code"]), (503, &json!("older_members")), "{what}");
+        assert!(error["error"].as_str().unwrap().starts_with(&format!("{what} needs feature level 5")), "{error}");
+    }
+    assert_eq!(shop.list("").await["periods"], json!([]));
+    assert_eq!(shop.list(ended).await, json!({"periods": [], "next": null}), "it does not claim to be complete");
+
+    assert_eq!(ok(&shop.adjust(grant_with("id", "x".repeat(64))).await)["granted"], 5);
+    shop.put("p", credit(&["org"])).await;
+    assert_eq!(shop.delete("?key.team=1").await.status, 400, "a retired account needs all its keys");
+    assert_eq!(each(&shop.list("").await["periods"], "/granted"), json!([5]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overrides_of_a_client_are_listed_with_the_expired_ones() {
+    let shop = Shop::with(plans()).await;
+    let exact = |key: &str, value: &str| json!({"key": key, "exact": value});
+    for (name, conditions, year) in [
+        ("a-pro", json!([exact("org", "a"), exact("plan", "pro")]), 2200),
+        ("a-trial", json!([exact("org", "a")]), 2020),
+        ("b-trial", json!([exact("org", "b")]), 2020),
+    ] {
+        let expires_at = format!("{year}-01-01T00:00:00Z");
+        let spec = json!({"policyRef": {"name": "p"}, "match": conditions, "exempt": true, "expiresAt": expires_at});
+        let (kind, metadata) = ("QuotaOverride", json!({"name": name}));
+        let document = json!({"apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec});
+        ok(&ask(&shop.0.admin, Method::PUT, &format!("/v1/overrides/default/{name}"), document.to_string()).await);
+    }
+    for (query, names) in [
+        ("", json!(["a-pro", "a-trial", "b-trial"])),
+        ("&key.org=a", json!(["a-trial"])),
+        ("&key.org=a&key.plan=pro", json!(["a-pro", "a-trial"])),
+        ("&key.plan=pro", json!([])),
+    ] {
+        let page = ok(&shop.get(&format!("/v1/overrides?policy=default/p{query}")).await);
+        assert_eq!(each(&page["overrides"], "/metadata/name"), names, "{query}");
+    }
+}
+
+/// A program of 0.4.0 knows neither `planLimit` nor `columns=all`, and may find CSV columns by their position.
+#[tokio::test(flavor = "multi_thread")]
+async fn formulas_and_csv_columns_of_0_4_hold_after_a_change_of_plan() {
+    let shop = Shop::with(plans()).await;
+    for org in ["downgraded", "topped-up"] {
+        shop.report(&format!("org={org} plan=pro"), 50_000).await;
+        shop.report(&format!("org={org} plan=free"), 1).await;
+    }
+    ok(&shop.adjust(json!({"id": "paid", "client": {"org": "topped-up"}, "name": "year", "grant": 5000})).await);
+    shop.report("org=upgraded plan=free", 5000).await;
+    shop.report("org=upgraded plan=pro", 1).await;
+
+    let customers = [("downgraded", "free", 0, 1), ("topped-up", "free", 4999, 0), ("upgraded", "pro", 94_999, 0)];
+    for (org, plan, left, overage) in customers {
+        let lines = shop.lines(&format!("?format=csv&key.org={org}")).await;
+        assert_eq!(lines[0], "client.org,name,unit,start,end,limit,granted,used,reserved,overage,final");
+        let cells: Vec<i64> = lines[1].split(',').skip(5).take(5).map(|cell| cell.parse().unwrap()).collect();
+        let row = shop.list(&format!("?key.org={org}")).await["periods"][0].take();
+        assert_eq!(json!(cells), json!([row["limit"], row["granted"], row["used"], row["reserved"], row["overage"]]));
+        let [limit, granted, used, reserved, shown_overage] = cells[..] else { panic!("{lines:?}") };
+        assert_eq!((limit + granted - used - reserved).max(0), left, "{org}");
+        assert_eq!(((used - limit - granted).max(0), shown_overage), (overage, overage), "{org}");
+
+        let everything = json!({"hits": 1_000_000, "partial": true});
+        let served: Value = shop.post("/v1/check", &format!("org={org} plan={plan}"), everything).await.json();
+        assert_eq!(served["granted"].as_i64().unwrap_or(0), left, "{org} is served what its row had left: {served}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -278,7 +420,8 @@ async fn report_says_whether_it_was_recorded_or_repeated() {
     for (entries, body, expected) in [
         ("org=a", tokens.clone(), json!([true, false, null])),
         ("org=a", tokens, json!([true, true, null])),
-        ("org=a", json!({}), json!([true, false, null])),
+        ("org=a", json!({"costs": {"tokens": 0}}), json!([true, false, null])),
+        ("org=a", json!({}), json!([false, false, "no_limit"])),
         ("team=a", json!({"hits": 1, "id": "2"}), json!([false, false, "no_policy"])),
         ("team=a", json!({"hits": 1, "id": "2"}), json!([false, false, "no_policy"])),
         ("org=own", json!({"hits": 1}), json!([false, false, "exempt"])),
@@ -289,12 +432,44 @@ async fn report_says_whether_it_was_recorded_or_repeated() {
         assert_eq!(json!([answer["recorded"], answer["repeated"], answer["reason"]]), expected, "{entries} {body}");
     }
     assert_eq!(each(&shop.list("").await["periods"], "/used"), json!([100]));
-    for (reason, count) in [("no_policy", 2), ("exempt", 2), ("no_limit", 1)] {
+    for (reason, count) in [("no_policy", 2), ("exempt", 2), ("no_limit", 2)] {
         shop.assert_metric(&format!(r#"quorate_unrecorded_reports_total{{door="http",reason="{reason}"}} {count}"#))
             .await;
     }
     shop.assert_metric("quorate_repeated_reports_total 1").await;
     shop.assert_metric(r#"quorate_report_ids{domain="shop"} 1"#).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn report_is_repeated_whatever_the_order_of_its_entries_and_descriptors() {
+    let shop = Shop::with(plans()).await;
+    let report = async |entries: &str| shop.post("/v1/report", entries, json!({"hits": 100, "id": "1"})).await;
+    assert_eq!(ok(&report("plan=pro org=b,org=a plan=free plan=pro").await)["repeated"], false);
+    for same in ["org=b plan=pro,org=a plan=free plan=pro", "plan=free org=a plan=pro,plan=pro org=b"] {
+        assert_eq!(ok(&report(same).await)["repeated"], true, "{same}");
+    }
+    assert_eq!(report("plan=pro org=b,org=a plan=pro plan=free").await.status, 409, "the first entry of a key counts");
+    assert_eq!(each(&shop.list("").await["periods"], "/used"), json!([100, 100]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exempt_report_names_the_keys_that_could_have_had_it_billed() {
+    let mut spec = plans();
+    let exemption = json!({"match": [{"key": "org", "exact": "own"}], "exempt": true});
+    spec["overrides"][0]["priority"] = 1.into();
+    spec["overrides"].as_array_mut().unwrap().push(exemption);
+    let shop = Shop::with(spec).await;
+    shop.put("users", json!({"countBy": ["user"], "limits": plans()["limits"]})).await;
+    for (entries, expected) in [
+        ("org=own plan=pro", json!([true, null, null])),
+        ("org=own plan=", json!([false, "exempt", null])),
+        ("org=own", json!([false, "exempt_without_keys", ["plan"]])),
+        ("org=own user=u", json!([true, null, ["plan"]])),
+    ] {
+        let answer = shop.report(entries, 1).await;
+        assert_eq!(json!([answer["recorded"], answer["reason"], answer["missingKeys"]]), expected, "{entries}");
+    }
+    shop.assert_metric(r#"quorate_unrecorded_reports_total{door="http",reason="exempt_without_keys"} 2"#).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

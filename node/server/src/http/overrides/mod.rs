@@ -5,19 +5,21 @@ pub(super) mod changes;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{Response, StatusCode};
-use quorate_api::http::{ErrorCode, policy_ref};
+use quorate_api::http::{ENTRIES_MAX, ErrorCode, policy_ref};
 use quorate_api::overrides::{NamespaceDigest, OverrideDigests, OverrideList, OverrideView};
-use quorate_limits::{OverrideFilter, Owner, PolicyName, Rules, StoredOverride};
+use quorate_limits::{KeyMatch, OverrideFilter, Owner, PolicyName, Rules, StoredOverride};
 use quorate_node_platform::long_work;
 
 use super::answer::{HandlerResult, PathParts, bad_request};
-use super::query::{BadEncoding, parameter};
+use super::query::{BadEncoding, parameter, parameters};
 use super::{SharedDoors, answer};
 
 const LISTED_DEFAULT: usize = 100;
 const LISTED_MAX: usize = 1000;
 /// A page ends with the override that takes it beyond this size, as encoded. Its JSON is a few times larger.
 const PAGE_BYTES_MAX: usize = 256 << 10;
+/// A page also ends when it has compared so many overrides with the entries of its query.
+const COMPARED_MAX: usize = 10_000;
 
 /// `GET /v1/overrides/{ns}/{name}`
 pub(super) async fn get(
@@ -69,13 +71,15 @@ fn page(rules: &Rules, query: &ListQuery) -> OverrideList {
     };
     let mut page = OverrideList { revision: rules.overrides().revision(), overrides: Vec::new(), next: None };
     let (mut bytes, mut last) = (0, None);
-    for stored in rules.overrides().list(&filter) {
-        if page.overrides.len() == query.limit || bytes >= PAGE_BYTES_MAX {
+    for (compared, stored) in rules.overrides().list(&filter).enumerate() {
+        if page.overrides.len() == query.limit || bytes >= PAGE_BYTES_MAX || compared == COMPARED_MAX {
             page.next = last.as_ref().map(policy_ref);
             break;
         }
-        bytes += stored.definition.encoded_bytes();
-        page.overrides.push(view(rules, &stored));
+        if query.selects(&stored.definition.matches) {
+            bytes += stored.definition.encoded_bytes();
+            page.overrides.push(view(rules, &stored));
+        }
         last = Some(stored.definition.name);
     }
     page
@@ -89,6 +93,8 @@ struct ListQuery {
     owner: Option<Owner>,
     after: Option<PolicyName>,
     limit: usize,
+    /// The entries of a descriptor that the overrides must match. Empty for all overrides.
+    entries: Vec<(String, String)>,
 }
 
 impl ListQuery {
@@ -108,10 +114,27 @@ impl ListQuery {
             after: name(query, "after", namespace.as_deref())?,
             limit: limit.ok_or_else(|| format!("limit: give a number from 1 to {LISTED_MAX}"))?,
             owner: owner(query)?,
+            entries: entries(query)?,
             namespace,
             policy,
         })
     }
+
+    fn selects(&self, conditions: &[KeyMatch]) -> bool {
+        let value_of = |key: &str| self.entries.iter().find(|(own, _)| own == key).map(|(_, value)| value.as_str());
+        self.entries.is_empty() || conditions.iter().all(|condition| condition.holds(value_of(&condition.key)))
+    }
+}
+
+/// The parameters `key.KEY`.
+fn entries(query: Option<&str>) -> Result<Vec<(String, String)>, String> {
+    let all = parameters(query).map_err(|BadEncoding| "the query is not percent-encoded UTF-8")?;
+    let entries: Vec<_> =
+        all.into_iter().filter_map(|(name, value)| Some((name.strip_prefix("key.")?.to_owned(), value))).collect();
+    if entries.len() > ENTRIES_MAX {
+        return Err(format!("the query has too many parameters key.KEY; give at most {ENTRIES_MAX}"));
+    }
+    Ok(entries)
 }
 
 /// An empty parameter is absent, so that a loop over pages can begin with `after=`.
@@ -150,6 +173,7 @@ mod tests {
             owner: None,
             after: Some(PolicyName { namespace: "shop".to_owned(), name: "acme".to_owned() }),
             limit: LISTED_DEFAULT,
+            entries: Vec::new(),
         };
         for query in [
             "policy=shop/search&after=acme",
