@@ -780,6 +780,7 @@ test("one page says that a customer is blocked after its trial, with its plan, e
   const acme = { team: "acme", plan: "free" };
   const trial = { limits: [{ name: "monthly", limit: 100_000 }], expiresAt: "2027-03-24T00:00:00Z" };
   await administer("PUT", "/v1/overrides/default/acme", overrideOf("acme", trial));
+  await administer("PUT", "/v1/overrides/default/zen", overrideOf("zen", { ...trial, expiresAt: "2027-03-25T00:00:00Z" }));
   await post(5, "/v1/check", hitsOf(acme, 85_000));
   await adjust(5, "plans", "acme", { id: "ticket-4711", name: "monthly", used: 50_000, note: "Our retry loop, not their traffic" });
   const page = await openLoaded(context, 5);
@@ -790,7 +791,8 @@ test("one page says that a customer is blocked after its trial, with its plan, e
   // The page knows it before the customer's next request.
   await beginDay("2027-03-25");
   await page.clock.setFixedTime("2027-03-25T12:05:00Z");
-  const blocked = ["Blocked", "monthly has nothing left, and resets at 2027-04-01 00:00 UTC. The plan now allows 1,000."];
+  const blocked = ["Blocked", "monthly has nothing left, and resets at 2027-04-01 00:00 UTC. The plan now allows 1,000.",
+    "The QuotaOverride acme (monthly: 100,000) expired at 2027-03-24 00:00 UTC."];
   assert.deepEqual(await statusOf(page, "plans?key.team=acme"), blocked);
   assert.equal((await fetch(`${url(5)}/v1/check`, { method: "POST", body: JSON.stringify(hitsOf(acme, 1)) })).status, 429);
   await post(5, "/v1/check", hitsOf({ team: "other" }, 1000));
@@ -831,11 +833,14 @@ test("a customer is called blocked only if its requests are denied, and the page
     paced: { ...plans, domain: "paced", limits: [...plans.limits, daily] },
     prepaid: ofTeams("prepaid", [credit]),
     regional: { ...plans, domain: "regional" },
+    staffed: { ...plans, domain: "staffed" },
+    users: { domain: "staffed", countBy: ["team", "user"] },
     regions: { domain: "regional", countBy: ["team"], overrides: [{ match: [{ key: "region", exact: "eu" }], limits: [{ name: "day", limit: 9 }] }] },
   });
   for (const [client, hits, domain] of [
     [{ team: "pro", plan: "pro" }, 5000], [{ team: "metered", plan: "metered" }, 1200], [{ team: "friend" }, 1000],
     [{ team: "large" }, 998], [{ team: "a" }, 2000, "shadow"], [{ team: "a" }, 1, "paced"], [{ team: "a", region: "eu" }, 2, "regional"],
+    [{ team: "a", user: "ann" }, 1, "staffed"],
     [{ team: "vague", plan: "longer than an account remembers".padEnd(256, ".") }, 1000],
   ]) await post(5, "/v1/report", hitsOf(client, hits, domain));
   await post(5, "/v1/holds", { ...hitsOf({ team: "busy" }, 1000), ttl: "10m" });
@@ -850,6 +855,9 @@ test("a customer is called blocked only if its requests are denied, and the page
     ["plans?key.team=large", "Larger requests are denied", "monthly has 2 left. A request that needed more was denied at 2027-03-10 noon UTC."],
     ["plans?key.team=vague", "Probably blocked", "monthly has nothing left, and resets at 2027-04-01 00:00 UTC.",
       "Its limits depend on plan, which its account does not know."],
+    ["plans?key.team=misspelled", "No account"],
+    ["staffed?key.team=a", "Not blocked by this policy", "default/users depends on user, and may deny some of its requests.",
+      "Explain a decision with all keys that it sends."],
     ["regional?key.team=a", "Unknown", "No account blocks it, but its other limits depend on region. Explain a decision with what it sends."],
   ]) assert.deepEqual(await statusOf(page, link), expected);
   assert.match((await statusOf(page, "paced?key.team=a")).join(" "), /^Blocked Denied: the limit daily of default\/paced has 0 of 1 left/);

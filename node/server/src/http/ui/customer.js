@@ -25,9 +25,10 @@ export const customerKeys = () => shownKeys;
  * @param {string} policy
  * @param {Client} client
  * @param {string[][]} span
- * @returns {Promise<{periods: Period[], adjustments?: Adjustment[]}>}
+ * @param {boolean} readsAll Otherwise only the first page, which has the periods that are not retired.
+ * @returns {Promise<{periods: Period[], adjustments?: Adjustment[], hasMore?: boolean}>}
  */
-async function readPeriods(policy, client, span) {
+async function readPeriods(policy, client, span, readsAll) {
   const path = `v1/accounts/${policy}?${new URLSearchParams([...keyParameters(client), ...span])}`;
   let page = await ask(path);
   const { adjustments } = page;
@@ -35,30 +36,32 @@ async function readPeriods(policy, client, span) {
   const periods = page.periods;
   // An answer without adjustments is no lookup, but a scan for all clients that have these keys among theirs.
   if (!adjustments) return { periods: periods.filter((period) => Object.keys(period.client).length === Object.keys(client).length) };
-  while (page.next) {
+  while (readsAll && page.next) {
     page = await ask(`${path}&after=${page.next}`);
     periods.push(...page.periods);
   }
-  return { periods, adjustments };
+  return { periods, adjustments, hasMore: Boolean(page.next) };
 }
 
 /**
  * @param {string} policy
  * @param {Client} client
- * @param {Spec} [spec]
+ * @param {Spec | undefined} spec
+ * @param {boolean} readsAll Whether to wait for retired periods, for which the node may have to visit all accounts.
  */
-async function readAccount(policy, client, spec) {
+async function readAccount(policy, client, spec, readsAll) {
   // The figures are worth showing without the events.
   const reading = readEvents(policy, client).catch((/** @type {Error} */ error) => error);
-  const { periods, adjustments } = await readPeriods(policy, client, []);
-  const { periods: ended } = await readPeriods(policy, client, ALL_ENDED);
+  const { periods, adjustments, hasMore: hasMoreOpen } = await readPeriods(policy, client, [], readsAll);
+  const { periods: ended, hasMore: hasMoreEnded } = await readPeriods(policy, client, ALL_ENDED, readsAll);
   // A period may have ended between the two requests.
   const open = periods.filter((period) => !ended.some((other) => identity(other) === identity(period)));
   const deciding = open.filter(({ retired }) => !retired);
   const keys = (deciding.length > 0 ? deciding : [...open, ...ended]).find((period) => period.keys)?.keys;
   const customer = { policy, spec, client, keys, deciding, retired: open.filter(({ retired }) => retired) };
   const [status, events] = await Promise.all([readStatus(customer), reading]);
-  return { customer, status, events, open, ended: ended.sort((a, b) => b.start.localeCompare(a.start)), adjustments };
+  ended.sort((a, b) => b.start.localeCompare(a.start));
+  return { customer, status, events, open, ended, adjustments, hasMore: hasMoreOpen || hasMoreEnded };
 }
 
 /** @param {Period} period */
@@ -97,7 +100,7 @@ function adjustmentRow({ id, name, grant, used = 0, time, by, note, before, star
 }
 
 /** @param {Awaited<ReturnType<typeof readAccount>>} account */
-function showAccount({ customer, status, events, open, ended, adjustments }) {
+function showAccount({ customer, status, events, open, ended, adjustments, hasMore }) {
   const all = [...open, ...ended];
   shownKeys = customer.keys;
   showStatus(customer, status, events instanceof Error ? [] : events);
@@ -113,7 +116,7 @@ function showAccount({ customer, status, events, open, ended, adjustments }) {
     adjustments ? "none" : "Not listed, because the policy now counts by other keys.");
   setText("customer-adjustments-note", adjustments?.length === ADJUSTMENTS_MAX ? `The latest ${number(ADJUSTMENTS_MAX)}` : "");
   const missing = "This client has no account. It gets one with its first charge or adjustment.";
-  setText("customer-missing", all.length === 0 ? missing : "");
+  setText("customer-missing", all.length === 0 && !hasMore ? missing : "");
 }
 
 /**
@@ -141,11 +144,17 @@ export function openCustomer(policy, client, domain) {
  */
 export async function readCustomer(policy, client, spec) {
   const own = ++requests;
-  const account = await readAccount(policy, client, spec).catch((/** @type {Error} */ error) => error);
-  // The answer about another customer may come later.
-  if (own !== requests) return;
-  setText("customer-error", account instanceof Error ? `The account could not be read: ${account.message}` : "");
-  if (account instanceof Error) return;
-  showAccount(account);
-  setText("customer-time", readNow());
+  for (const readsAll of [false, true]) {
+    const account = await readAccount(policy, client, spec, readsAll).catch((/** @type {Error} */ error) => error);
+    // The answer about another customer may come later.
+    if (own !== requests) return;
+    setText("customer-error", account instanceof Error ? `The account could not be read: ${account.message}` : "");
+    if (account instanceof Error) {
+      if (readsAll) setText("customer-time", "Retired accounts are missing");
+      return;
+    }
+    showAccount(account);
+    setText("customer-time", account.hasMore ? "Reading retired accounts…" : readNow());
+    if (!account.hasMore) return;
+  }
 }

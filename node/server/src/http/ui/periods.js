@@ -54,7 +54,9 @@ function bar(period) {
   const { allowed, taken } = sums(period);
   const { used, overage, reserved } = period;
   const whole = Math.max(Number(allowed), Number(taken), 1);
-  const parts = Object.entries({ used: used - overage, overage: Math.min(overage, used), reserved }).filter(([, size]) => size > 0);
+  // A period that allows nothing is full.
+  const within = allowed <= 0n && taken === 0n ? whole : used - overage;
+  const parts = Object.entries({ used: within, overage: Math.min(overage, used), reserved }).filter(([, size]) => size > 0);
   return element("div", parts.map(([className, size]) => {
     const part = element("span", [], { className });
     part.style.width = `${(100 * size / whole).toFixed(2)}%`;

@@ -3,8 +3,9 @@
 import { ask } from "./api.js";
 import { amount, customerName, element, fill, find, foreign, number, row, setText } from "./dom.js";
 import { requestEntries } from "./explain.js";
+import { keyParameters } from "./links.js";
 import { left, timeText } from "./periods.js";
-import { conditionsText } from "./spec.js";
+import { conditionsText, effectText } from "./spec.js";
 
 /** @import {Client, Period, Spec, ThresholdEvent} from "./api.js" */
 /** @import {Content} from "./dom.js" */
@@ -22,6 +23,29 @@ import { conditionsText } from "./spec.js";
 /** @typedef {{state: string, level: string, reasons: Content[][]}} Verdict */
 
 const INLINE_OVERRIDE = /^overrides\[(\d+)\]$/;
+// How an explanation says that a policy needs a key which the request lacks.
+const MISSING_KEY = /^it counts by (.+), which the request does not have$|, and the request has no (.+)$/s;
+const OTHER_POLICIES_MAX = 3;
+
+/**
+ * The QuotaOverride that matches these entries and has expired last, such as a trial.
+ * @param {string} policy
+ * @param {Client} entries
+ * @returns {Promise<QuotaOverride | undefined>}
+ */
+async function readExpired(policy, entries) {
+  const path = `v1/overrides?${new URLSearchParams([["policy", policy], ...keyParameters(entries)])}`;
+  /** @type {QuotaOverride[]} */
+  const matching = [];
+  let after = "";
+  do {
+    const page = await ask(`${path}&after=${encodeURIComponent(after)}`);
+    matching.push(...page.overrides);
+    after = page.next;
+  } while (after);
+  const expiry = (/** @type {QuotaOverride} */ { spec }) => Date.parse(spec.expiresAt ?? "");
+  return matching.filter(({ status }) => status.state === "Expired").sort((a, b) => expiry(b) - expiry(a))[0];
+}
 
 /**
  * What the accounts do not say: exemptions, limits without accounts, and the details of QuotaOverrides.
@@ -40,7 +64,9 @@ export async function readStatus({ policy, spec, client, keys, deciding }) {
   const check = { domain: spec.domain, descriptors: [Object.entries(entries).map(([key, value]) => ({ key, value }))] };
   /** @type {Explanation | Error} */
   const explanation = await ask("v1/explain", check).catch((error) => error);
-  return { overrides, explanation };
+  // Only accounts from feature level 5 have keys. Below it, an older node could answer and ignore the entries.
+  const expired = keys && await readExpired(policy, entries).catch(() => undefined);
+  return { overrides, explanation, expired };
 }
 
 /**
@@ -53,6 +79,29 @@ function unknownKeys({ policy, client, keys }, { policies }) {
   const tested = policies.filter((applied) => applied.policy !== policy || !keys).flatMap(({ overrideKeys = [] }) => overrideKeys);
   return [...new Set(tested)].filter((key) => !Object.hasOwn({ ...client, ...keys }, key));
 }
+
+/**
+ * The other policies of the domain that may apply to requests with more keys, such as one that counts by user.
+ * @param {Explanation} explanation
+ * @returns {Content[][]}
+ */
+function otherPoliciesText({ others, othersOmitted }) {
+  const lines = others.flatMap(({ policy, reason }) => {
+    const [, counted, tested] = MISSING_KEY.exec(reason) ?? [];
+    const key = counted ?? tested;
+    return key ? [[`${policy} depends on `, foreign(key), ", and may deny some of its requests."]] : [];
+  });
+  if (lines.length === 0 && othersOmitted === 0) return [];
+  const more = lines.length > OTHER_POLICIES_MAX || othersOmitted > 0 ? "Further policies may apply. " : "";
+  return [...lines.slice(0, OTHER_POLICIES_MAX), [`${more}Explain a decision with all keys that it sends.`]];
+}
+
+/**
+ * @param {QuotaOverride} override
+ * @param {Spec | undefined} policySpec
+ */
+const expiredText = ({ metadata, spec }, policySpec) =>
+  ["The QuotaOverride ", foreign(metadata.name), ` (${effectText(spec, policySpec)}) expired at `, timeText(spec.expiresAt ?? ""), "\u00a0UTC."];
 
 /** @param {Period} period */
 function exhaustedText({ name, unit, end, reserved, limit, planLimit }) {
@@ -117,6 +166,10 @@ function verdict(customer, answer, events) {
     : spec.enforcement !== "Enforce" ? [[`The policy denies nothing, because its enforcement is ${spec.enforcement}.`]]
     : applied?.exempt ? [[`It is exempt by ${applied.quotaOverride ? `the QuotaOverride ${applied.quotaOverride}` : "an inline override"}.`]]
     : overdrawn;
+  // The name may be misspelled.
+  if (deciding.length === 0 && customer.retired.length === 0 && reasons.length === 0) return { state: "No account", level: "", reasons };
+  const doubts = explanation ? otherPoliciesText(explanation) : [];
+  if (doubts.length > 0) return { state: "Not blocked by this policy", level: "", reasons: [...reasons, ...doubts] };
   return { state: "Not blocked", level: "good", reasons };
 }
 
@@ -152,15 +205,17 @@ function allowanceText({ planLimit, unit, end, soft }) {
  * @param {Awaited<ReturnType<typeof readStatus>>} status
  * @param {ThresholdEvent[]} events
  */
-export function showStatus(customer, { explanation, overrides }, events) {
+export function showStatus(customer, { explanation, overrides, expired }, events) {
   const { policy, spec, keys, deciding, retired } = customer;
   const { state, level, reasons } = verdict(customer, explanation, events);
   const stranded = state === "Blocked" ? retired.filter((period) => left(period) > 0n).map(strandedText) : [];
+  const isShort = level === "bad" || level === "warning" || deciding.some(({ overage }) => overage > 0);
+  const causes = expired && isShort ? [expiredText(expired, spec)] : [];
   const isExempt = !(explanation instanceof Error) && (explanation?.policies ?? []).some((it) => it.policy === policy && it.exempt);
   find("customer-status").hidden = false;
   find("customer-status").dataset.level = level;
   setText("customer-state", state);
-  find("customer-reasons").replaceChildren(...[...reasons, ...stranded].map((reason) => element("li", reason)));
+  find("customer-reasons").replaceChildren(...[...reasons, ...causes, ...stranded].map((reason) => element("li", reason)));
   find("customer-plan-section").hidden = deciding.length === 0;
   fill("customer-plan", deciding.map((period) =>
     row([period.name, allowanceText(period), sourceText(period, spec, overrides, isExempt)])), "none");
