@@ -2,11 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use hyper::Method;
-use quorate_harness::accounts::{ACCOUNTS, Period, PeriodPage, periods, spending};
-use quorate_harness::cluster::Node;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Empty};
+use hyper::body::Incoming;
+use hyper::client::conn::http2;
+use hyper::{Method, Request, Response};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use quorate_harness::accounts::{ACCOUNTS, Period, PeriodPage, account_policy, periods, spending};
+use quorate_harness::cluster::{ClusterBuilder, Node};
 use serde_json::{Value, json};
+use tokio::net::TcpStream;
 
+use super::dates::{FIRST_DAY_ENDS, ShiftedCluster, daily};
 use super::{cluster, post};
 
 const CSV_HEAD: &str = "client.client_id,name,unit,start,end,limit,granted,used,reserved,overage,final";
@@ -102,4 +109,41 @@ async fn accounts_come_and_go_between_pages_each_lasting_one_is_listed_once() {
     let top: PeriodPage =
         first.admin_client().get(&format!("{ACCOUNTS}?top=3")).await.unwrap().expect_status(200).json();
     assert_eq!(top.periods.iter().map(|period| period.used).collect::<Vec<_>>(), [900, 899, 898]);
+}
+
+/// Begins the export of the first day. HTTP/2's flow control holds up the node until the body is read.
+async fn begin_export(node: &Node) -> Response<Incoming> {
+    let stream = TokioIo::new(TcpStream::connect(node.admin()).await.unwrap());
+    let handshake = http2::Builder::new(TokioExecutor::new()).initial_stream_window_size(4096).handshake(stream);
+    let (mut sender, connection) = handshake.await.unwrap();
+    tokio::spawn(connection);
+    let span = format!("endedAfter=2031-03-10T23:00:00Z&endedBy={FIRST_DAY_ENDS}");
+    let request = Request::get(format!("http://{}{ACCOUNTS}?format=csv&complete=true&{span}", node.admin()));
+    sender.send_request(request.body(Empty::<Bytes>::new()).unwrap()).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn complete_export_breaks_off_if_a_client_is_deleted_meanwhile() {
+    const CLIENTS: usize = 900;
+    let shifted = ShiftedCluster::start(ClusterBuilder::new(1), &account_policy(&json!([daily(10)]), &[])).await;
+    let node = shifted.cluster.node(0);
+    // The file has five pieces.
+    let name = |number: usize| format!("{number:0250}");
+    charge(node, (0..CLIENTS).map(|number| (name(number), 1))).await;
+    shifted.restart_all_at(600).await;
+    let lines = async |export: Response<Incoming>| {
+        let body = export.into_body().collect().await;
+        body.map(|body| String::from_utf8_lossy(&body.to_bytes()).lines().count()).ok()
+    };
+    assert_eq!(lines(begin_export(node).await).await, Some(1 + CLIENTS));
+
+    let begun = begin_export(node).await;
+    assert_eq!(begun.headers()["quorate-complete"], "true");
+    let forget = format!("{ACCOUNTS}?key.client_id={}", name(0));
+    node.admin_client().send(Method::DELETE, &forget, "".into()).await.unwrap().expect_status(200);
+    assert_eq!(lines(begun).await, None, "the export must not end as if it were whole");
+
+    let later = begin_export(node).await;
+    assert_eq!(later.headers()["quorate-lost"], "deleted");
+    assert_eq!(lines(later).await, Some(CLIENTS), "one that has announced the loss is sent to its end");
 }

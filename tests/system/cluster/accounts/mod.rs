@@ -1,6 +1,7 @@
 //! Costs, reports, accounts and their events on real nodes.
 
 mod access;
+mod adjustments;
 mod dates;
 mod denials;
 mod envoy;
@@ -10,6 +11,7 @@ mod ledger;
 mod lists;
 mod overrides;
 mod recovery;
+mod refunds;
 mod refusals;
 mod reports;
 

@@ -6,6 +6,7 @@ use hyper::header::HeaderValue;
 use hyper_util::rt::TokioIo;
 use quorate_harness::accounts::{ADJUST, account_policy};
 use quorate_harness::cluster::{ClusterBuilder, Signal, TIMEOUT, eventually, pause};
+use quorate_harness::overrides::{exemption, put_override};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -51,9 +52,12 @@ async fn reservation_that_expires_in_an_outage_is_replaced_and_its_cost_is_charg
     policy["spec"]["onExpiry"] = "Refund".into();
     let scene = Scene::of(ClusterBuilder::new(1), &policy, &json_costs(), &[]).await;
     let (kept, displaced) = (scene.events("acme", "a").await.unwrap(), scene.events("globex", "b").await.unwrap());
-    // No new reservation fits for globex.
-    let lowered = json!({"client": {"client_id": "globex"}, "name": "tokens", "id": "1", "grant": 100 - 100_000});
-    scene.node().admin_client().post(ADJUST, &lowered).await.unwrap().expect_status(200);
+    let exempted = scene.events("initech", "c").await.unwrap();
+    // No new reservation fits for these.
+    for org in ["globex", "initech"] {
+        let lowered = json!({"client": {"client_id": org}, "name": "tokens", "id": org, "grant": 100 - 100_000});
+        scene.node().admin_client().post(ADJUST, &lowered).await.unwrap().expect_status(200);
+    }
 
     scene.node().signal(Signal::STOP);
     pause(HOLD_TIMEOUT + Duration::from_secs(1)).await;
@@ -73,6 +77,12 @@ async fn reservation_that_expires_in_an_outage_is_replaced_and_its_cost_is_charg
     }
     scene.expect_metric(&settlements("read"), 2).await;
     assert_eq!([scene.used("acme").await, scene.used("globex").await], [(1, USED); 2]);
+
+    // The cost of a response without a reservation is a report, which no limit may take.
+    put_override(scene.node(), &exemption("p", "initech")).await;
+    scene.model.finish("c");
+    assert!(exempted.completes().await);
+    scene.expect_metric(r#"quorate_unrecorded_reports_total{door="ext_proc",reason="exempt"}"#, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
