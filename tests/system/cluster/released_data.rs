@@ -10,6 +10,7 @@ use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventuall
 use quorate_harness::files::{copy_folder, repository_path};
 use quorate_harness::overrides::date;
 use quorate_harness::redis::Connection;
+use quorate_limits::feature_level::LATEST;
 use serde_json::{Value, json};
 
 /// How far a field that counts down may be from its recorded value. Windows and ttls in the fixtures last for hours,
@@ -61,21 +62,23 @@ fn sorted_by_id(list: &Value) -> Value {
     list
 }
 
-/// 0.4.0 wrote no event for a denial. Removes such events from a list, and numbers the others and the cursor as
-/// if they had never been written.
-fn without_denial_events(mut answer: Value) -> Value {
-    let Some(events) = answer.get_mut("events").and_then(Value::as_array_mut) else { return answer };
-    let mut removed = 0;
-    events.retain_mut(|event| {
-        let (stream, number) = event["id"].as_str().unwrap().split_once('-').unwrap();
-        event["id"] = format!("{stream}-{}", number.parse::<u64>().unwrap() - removed).into();
-        let is_denial = event["data"]["denied"] == true;
-        removed += u64::from(is_denial);
-        !is_denial
-    });
-    let next = u128::from_str_radix(answer["next"].as_str().unwrap(), 16).unwrap();
-    answer["next"] = format!("{:032x}", next - u128::from(removed)).into();
-    answer
+/// The events that 0.4.0 listed after its writes, with the one that feature level 5 adds: in `snapshot` and in `log`, a write
+/// is denied with 12 of 125 used. The stored events keep their ids, and only those of later writes move by one.
+fn with_event_of_the_denial(mut recorded: Value) -> Value {
+    const POSITION: usize = 6;
+    let events = recorded["events"].as_array_mut().unwrap();
+    let mut denial = events[POSITION].clone();
+    for (field, value) in [("used", json!(12)), ("threshold", json!(100)), ("denied", json!(true))] {
+        denial["data"][field] = value;
+    }
+    events.insert(POSITION, denial);
+    for (number, event) in events.iter_mut().enumerate().skip(POSITION) {
+        let (stream, _) = event["id"].as_str().unwrap().split_once('-').unwrap();
+        event["id"] = format!("{stream}-{number}").into();
+    }
+    let next = u128::from_str_radix(recorded["next"].as_str().unwrap(), 16).unwrap();
+    recorded["next"] = format!("{:032x}", next + 1).into();
+    recorded
 }
 
 /// Whether a reply of the Redis protocol is the recorded one. Only the seconds of `TTL` and `CL.THROTTLE` may differ;
@@ -122,13 +125,15 @@ pub async fn replay(node: &Node, release: &Path, phase: &str, when: &str, has_pa
         let body = step.get("body").map_or_else(Bytes::new, |body| body.to_string().into());
         let response = client.send(method.parse().unwrap(), path, body).await.unwrap();
         let answer = if response.text().is_empty() { Value::Null } else { response.json() };
-        let answer = if release.ends_with("0.4.0") { without_denial_events(answer) } else { answer };
+        let follows_a_denial = phase == "written" && ["/v1/events/snapshot", "/v1/events/log"].contains(&path);
+        let recorded = step["answer"].clone();
+        let recorded =
+            if follows_a_denial && release.ends_with("0.4.0") { with_event_of_the_denial(recorded) } else { recorded };
         assert!(
-            step["status"] == response.status && agrees(&step["answer"], &answer),
-            "{}:{line}: {method} {path} has another answer {when}\nrecorded: {} {}\n     now: {} {}",
+            step["status"] == response.status && agrees(&recorded, &answer),
+            "{}:{line}: {method} {path} has another answer {when}\nrecorded: {} {recorded}\n     now: {} {}",
             file.display(),
             step["status"],
-            step["answer"],
             response.status,
             response.text(),
         );
@@ -170,6 +175,14 @@ async fn start_with_date(node: &Node) {
     date(node).await;
 }
 
+async fn wait_for_the_latest_level(node: &Node) {
+    eventually(TIMEOUT, "the cluster has the latest feature level", async || {
+        let status: Value = node.client().get("/v1/cluster").await.map_err(|error| error.to_string())?.json();
+        if status["featureLevel"] == LATEST { Ok(()) } else { Err(status.to_string()) }
+    })
+    .await;
+}
+
 async fn log_index(node: &Node, name: &str) -> Result<u64, String> {
     Ok(node.client().stats().await?[name].parse().unwrap())
 }
@@ -199,6 +212,11 @@ async fn open_write_and_restart(release: &Path) {
     let start = async |node| if has_date { start_with_date(node).await } else { start(node).await };
     start(node).await;
     replay(node, release, "opened", "after the first start", |_| true).await;
+    if release.ends_with("0.4.0") {
+        // The events of its writes depend on the level.
+        wait_for_the_latest_level(node).await;
+        replay(node, release, "opened", "at the latest feature level", |path| path.starts_with("/v1/events")).await;
+    }
     replay(node, release, "write", "after the first start", |_| true).await;
 
     // Locks need feature level 2, so from here on the state of 0.1.0 is converted.
