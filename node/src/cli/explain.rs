@@ -10,6 +10,7 @@ use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit};
 use quorate_limits::{Algorithm, PolicyName};
 
+use super::accounts::hints::remembered_keys;
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
 use super::output::escaped;
@@ -72,12 +73,17 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     if let Some(Entry { key, .. }) = entries.iter().find(|entry| entry.key.starts_with("cost.")) {
         eprintln!("note: {key}=… is an entry of the descriptor here; --cost UNIT=AMOUNT sets a cost of the request");
     }
-    let descriptors = vec![entries];
+    let descriptors = vec![entries.clone()];
     let (domain, hits) = (args.domain.clone(), args.hits);
     let check = CheckBody { domain, descriptors, hits, limit: None, partial: false, id: None, costs };
     let body = serde_json::to_vec(&check).map_err(Failure::of)?;
     let answer = server.with_progress(server.ask(Method::POST, "/v1/explain", body.into())).await;
-    print!("{}", describe(&read(&server, answer.map_err(Failure::Failed)?)?));
+    let mut answer: ExplainAnswer = read(&server, answer.map_err(Failure::Failed)?)?;
+    for policy in &mut answer.policies {
+        let remembered = remembered_keys(&server, policy, &entries).await;
+        policy.warnings.extend(remembered);
+    }
+    print!("{}", describe(&answer));
     Ok(())
 }
 

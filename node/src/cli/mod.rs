@@ -221,9 +221,10 @@ fn texts(errors: &[impl ToString]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
-/// The entries by which a client is counted, as `key=value`.
+/// The entries by which a client is counted, as `key=value`. A value with a space at either end is quoted, to show that.
 fn client_name(entries: &BTreeMap<String, String>) -> String {
-    let entries: Vec<_> = entries.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let quote = |value: &str| if value.trim() == value { "" } else { "\"" };
+    let entries: Vec<_> = entries.iter().map(|(key, value)| format!("{key}={0}{value}{0}", quote(value))).collect();
     entries.join(" ")
 }
 

@@ -16,6 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
+mod mistakes;
 mod statements;
 
 const INCOMPLETE: &str = "\r\n\"INCOMPLETE: this export broke off\r\n";
@@ -288,7 +289,9 @@ async fn adjustment_counts_once_for_its_id_and_an_account_can_be_deleted() {
         adjust(&format!("--name credit {flag} 20.50")).await.assert_fails(2, "give a whole number");
     }
     adjust("--name debit --grant 1").await.assert_fails(2, "give credit or tokens");
-    assert_eq!(adjust("--delete").await.lines(), ["deleted the account of team=a in llm/teams"]);
+    let deleted = adjust("--delete").await.lines();
+    assert_eq!(deleted[0], "deleted the account of team=a in llm/teams");
+    assert_eq!(deleted[2], "team=a credit 65 0 65 130 50 cents never granted 30");
     assert_eq!(adjust("--delete").await.lines(), ["nothing was deleted: team=a has no account in llm/teams"]);
     node.kill();
     adjust("--name credit --grant 1 --id lost").await.assert_fails(1, "Repeat it with --id lost");
@@ -530,13 +533,17 @@ async fn apply_says_which_accounts_an_edit_retires() {
         (applied.lines().remove(0), applied.err)
     };
     let retired = |field: &str, start: &str, old: &str| {
-        let warning = format!("the accounts of {old} are retired; undo the edit within 840h to continue them");
+        let warning = format!("the accounts of {old} are retired; undo the edit within 35 days to continue them");
         let line = format!("changed llm/teams, whose accounts of {old} are retired");
         (line, format!("warning: llm/teams: spec.{field}: {start}{warning}\n"))
     };
-    let replaced = |old: &str, new: &str| retired("limits", &format!("clients start from zero in {new}, and "), old);
+    let unless = "unless this undoes an earlier edit";
+    let replaced =
+        |old: &str, new: &str| retired("limits", &format!("clients start from zero in {new} {unless}, and "), old);
     let locked = |field: &str, old: &str, new: &str| {
-        let start = format!("clients start from zero in {new}, a Balance without their grants can lock them out, and ");
+        let start = format!(
+            "clients start from zero in {new} {unless}, a Balance without their grants can lock them out, and "
+        );
         retired(field, &start, old)
     };
     for (field, value, expected) in [

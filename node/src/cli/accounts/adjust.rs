@@ -11,6 +11,7 @@ use quorate_api::http::{Entry, ErrorCode, ReceivedError, policy_ref};
 use quorate_certificates::hex;
 use quorate_limits::PolicyName;
 
+use super::lookup::ClientPeriods;
 use super::request::{self, ApiPath, accepted, answered};
 use super::{LineFormat, hints, table};
 use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs};
@@ -72,7 +73,7 @@ fn amount<T: FromStr>(text: &str) -> Result<T, &'static str> {
 pub(in crate::cli) async fn run(args: &AdjustArgs) -> Result<(), Failure> {
     let (client, server) = (client_entries(&args.client)?, args.server.server(ADMIN_PORT)?);
     let answer = match &args.name {
-        Some(name) => adjust(args, &server, client, name).await,
+        Some(name) => adjust(args, &server, &client, name).await,
         None => delete(args, &server, client).await,
     };
     let (json, text) = hints::naming_policies(&server, answer).await?;
@@ -87,12 +88,7 @@ pub(in crate::cli) async fn run(args: &AdjustArgs) -> Result<(), Failure> {
 }
 
 /// Returns the answer as JSON and as text.
-async fn adjust(
-    args: &AdjustArgs,
-    server: &Server,
-    client: Vec<Entry>,
-    name: &str,
-) -> Result<(Bytes, String), Failure> {
+async fn adjust(args: &AdjustArgs, server: &Server, given: &[Entry], name: &str) -> Result<(Bytes, String), Failure> {
     let id = args.id.clone().unwrap_or_else(|| {
         // Before the request, so that it is known however this command ends.
         let id = hex(&rand::random::<[u8; 12]>());
@@ -100,7 +96,7 @@ async fn adjust(
         id
     });
     let shown_id = escaped(&id);
-    let client = client.into_iter().map(|Entry { key, value }| (key, value)).collect();
+    let client = given.iter().cloned().map(|Entry { key, value }| (key, value)).collect();
     let (grant, used, note) = (args.grant, args.used, args.note.clone());
     let body = AdjustBody { id, client, name: name.to_owned(), grant, used, note };
     let (path, body) = (ApiPath::of_accounts(&args.policy, ":adjust"), serde_json::to_vec(&body).map_err(Failure::of)?);
@@ -113,13 +109,17 @@ async fn adjust(
             Failure::Failed(format!("{why}; the adjustment may have taken effect. Repeat it with --id {shown_id}"))
         })?,
     };
-    let AdjustAnswer { period, repeated, before } = accepted(server, (status, json.clone()))?;
+    let AdjustAnswer { period, repeated, before, ended_period } = accepted(server, (status, json.clone()))?;
+    if let Some(period) = period.as_ref().filter(|_| !repeated) {
+        hints::warn_of_typing_errors(given, period, before.as_ref());
+    }
     let done = if repeated {
         format!("nothing was changed: the adjustment {shown_id} has counted before\n")
     } else {
         format!("adjusted, with the id {shown_id}\n")
     };
-    let now = period.map_or_else(|| "the account was deleted since\n".to_owned(), |period| table::periods(&[period]));
+    let periods: Vec<_> = period.into_iter().chain(ended_period).collect();
+    let now = if periods.is_empty() { "the account was deleted since\n".to_owned() } else { table::periods(&periods) };
     let before = before.map(|before| format!("before the adjustment: {}\n", table::figures(&before)));
     Ok((json, done + &now + &before.unwrap_or_default()))
 }
@@ -127,6 +127,8 @@ async fn adjust(
 /// Returns the answer as JSON and as text.
 async fn delete(args: &AdjustArgs, server: &Server, client: Vec<Entry>) -> Result<(Bytes, String), Failure> {
     let path = ApiPath::of_accounts(&args.policy, "").with_client(&client);
+    // A token may delete accounts without the permission to read them.
+    let periods = ClientPeriods::read_with_ended(server, &path).await.ok();
     let response = server.with_progress(server.call(Method::DELETE, path.as_str(), Bytes::new(), CHANGE_TIMEOUT)).await;
     let (status, json) = answered(response).map_err(|why| {
         Failure::Failed(format!("{why}; the account may have been deleted. Check with `ratelimiter accounts`"))
@@ -142,5 +144,7 @@ async fn delete(args: &AdjustArgs, server: &Server, client: Vec<Entry>) -> Resul
             format!("deleted the accounts of {client} in {policy}, including {retired} with more keys")
         }
     };
-    Ok((json, escaped(&text) + "\n"))
+    let periods = periods.filter(|all| deleted && !all.periods.is_empty());
+    let figures = periods.map(|all| table::periods(&all.periods) + if all.is_cut { "… and more\n" } else { "" });
+    Ok((json, escaped(&text) + "\n" + &figures.unwrap_or_default()))
 }

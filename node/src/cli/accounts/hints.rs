@@ -1,17 +1,20 @@
 //! What a command adds when its arguments probably miss what was meant. A hint never makes a command fail: a token may
 //! read accounts without the permission to read policies or the cluster's date.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use quorate_api::http::{ClusterAnswer, ErrorCode, PolicyList};
+use quorate_api::accounts::{FiguresAnswer, PeriodAnswer, PeriodList};
+use quorate_api::http::{ClusterAnswer, Entry, ErrorCode, PolicyList};
+use quorate_api::usage::AppliedPolicy;
 use quorate_limits::Date;
 use serde::de::DeserializeOwned;
 
+use super::request::{self, ApiPath};
 use crate::cli::admin_client::{Server, value};
 use crate::cli::output::escaped;
 use crate::cli::validate::warn;
-use crate::cli::{Failure, LISTED_MAX, object_name};
+use crate::cli::{Failure, LISTED_MAX, client_name, object_name};
 
 async fn read<T: DeserializeOwned>(server: &Server, path: &str) -> Option<T> {
     let (status, body) = server.get(path).await.ok()?;
@@ -67,4 +70,37 @@ pub(super) async fn warn_of_future_end(server: &Server, ended_by: Date) {
              repeat this after {ended_by}"
         )]);
     }
+}
+
+/// Warns of what suggests a misspelt name or key in an adjustment of the client `given`.
+pub(super) fn warn_of_typing_errors(given: &[Entry], period: &PeriodAnswer, before: Option<&FiguresAnswer>) {
+    if before.is_some_and(|before| (before.used, before.reserved, before.granted) == (0, 0, 0)) {
+        let client = client_name(&period.client);
+        warn(&[format!("{client} had no use and no grant in this period, so the account may be new; check the name")]);
+    }
+    let Some(remembered) = &period.keys else { return };
+    for Entry { key, .. } in given {
+        if !period.client.contains_key(key) && !remembered.contains_key(key) {
+            warn(&[format!("no override of the policy tests the key {key}, so it has no effect; check its spelling")]);
+        }
+    }
+}
+
+/// A warning for `explain` if the request `given` lacks keys that select the plan of the client's account.
+pub(in crate::cli) async fn remembered_keys(
+    server: &Server,
+    applied: &AppliedPolicy,
+    given: &[Entry],
+) -> Option<String> {
+    let is_missing = |key: &String| given.iter().all(|entry| entry.key != *key);
+    if !applied.override_keys.iter().any(is_missing) || applied.limits.iter().all(|limit| limit.used.is_none()) {
+        return None;
+    }
+    let path = ApiPath::of_accounts(&request::policy(&applied.policy).ok()?, "");
+    let path = applied.client.iter().fold(path, |path, (key, value)| path.with(&format!("key.{key}"), value));
+    let PeriodList { periods, .. } = read(server, path.as_str()).await?;
+    let keys = periods.into_iter().filter(|period| !period.retired).find_map(|period| period.keys)?;
+    let missing: BTreeMap<_, _> = keys.into_iter().filter(|(key, _)| is_missing(key)).collect();
+    let (client, keys) = (client_name(&applied.client), client_name(&missing));
+    (!missing.is_empty()).then(|| format!("{client} last sent {keys}; add that to see how its requests are decided"))
 }

@@ -8,7 +8,8 @@ mod completeness;
 mod cursor_file;
 pub(super) mod events;
 mod export;
-mod hints;
+pub(super) mod hints;
+mod lookup;
 mod request;
 mod table;
 mod trail;
@@ -18,6 +19,7 @@ use quorate_api::http::Entry;
 use quorate_limits::{Date, PolicyName};
 
 use self::completeness::Completeness;
+use self::lookup::{ClientPeriods, EPOCH};
 use self::request::ApiPath;
 use super::admin_client::{Server, ServerArgs};
 use super::output::print_end_mark;
@@ -39,8 +41,6 @@ that begins with INCOMPLETE. With tokens, this command needs the role read.";
 const ROWS: u16 = 20;
 /// The exit code of `--complete` if periods were lost.
 const LOST: u8 = 3;
-/// Every period has ended after this, if it has ended.
-const EPOCH: &str = "1970-01-01T00:00:00Z";
 
 #[derive(clap::Args, Clone, Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
@@ -242,28 +242,21 @@ async fn as_table(args: &AccountsArgs, server: &Server, path: ApiPath) -> Result
     let nearest: PeriodList = request::list(server, &path.clone().with("top", PAGE_MAX.min(rows + 1))).await?;
     // Only the answer about one client has adjustments.
     if let Some(adjustments) = nearest.adjustments.as_ref().filter(|_| args.top.is_none()) {
-        let all: PeriodList = request::list(server, &path).await?;
-        let (completeness, mut periods, mut next) = (Completeness::of_page(&all), all.periods, all.next);
-        if !args.wants_ended() {
-            // A period that has ended between the two requests is in both answers.
-            let ended: PeriodList = request::list(server, &path.with("endedAfter", EPOCH)).await?;
-            periods.retain(|open| !ended.periods.iter().any(|it| is_same_period(it, open)));
-            periods.extend(ended.periods);
-            next = next.or(ended.next);
-        }
-        periods.sort_by(|one, other| (&one.name, &other.start).cmp(&(&other.name, &one.start)));
-        let more = if next.is_some() { "… and more retired periods; -o csv shows all\n" } else { "" };
-        return Ok((args.table(&periods) + more + &table::adjustments(adjustments), completeness));
+        let (all, plans) = if args.wants_ended() {
+            (ClientPeriods::read(server, &path).await?, String::new())
+        } else {
+            let all = ClientPeriods::read_with_ended(server, &path).await?;
+            let plans = all.plans();
+            (all, plans)
+        };
+        return Ok((
+            args.table(&all.periods) + all.more() + &plans + &table::adjustments(adjustments),
+            all.completeness,
+        ));
     }
     let (completeness, mut periods) = (Completeness::of_page(&nearest), nearest.periods);
     let is_cut = periods.len() > rows || periods.len() == PAGE_MAX;
     periods.truncate(rows);
     let more = format!("… only the {rows} nearest to their limits; --top shows up to {PAGE_MAX}, and -o csv all\n");
     Ok((args.table(&periods) + if is_cut { &more } else { "" }, completeness))
-}
-
-/// A retired period may have the name and the start of another.
-fn is_same_period(one: &PeriodAnswer, other: &PeriodAnswer) -> bool {
-    (&one.client, &one.name, &one.unit, &one.start, one.retired)
-        == (&other.client, &other.name, &other.unit, &other.start, other.retired)
 }

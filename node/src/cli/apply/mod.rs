@@ -98,6 +98,7 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
         !args.prune || skipped.iter().any(|file| file.may_contain_binding(name))
     });
     warn(&account_edits(&policy_changes));
+    warn(&overrides::unfit_warnings(&server, &policy_changes, &override_changes).await);
     warn(&missing_policies(&files, policies_before.as_deref().unwrap_or_default(), &policy_changes));
     let stored = bindings_before.as_deref().unwrap_or_default();
     warn(&bindings::warnings(&files, (policies_before.as_deref(), &policy_changes), (stored, &binding_changes)));

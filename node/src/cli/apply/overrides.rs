@@ -1,9 +1,13 @@
-//! Reads the overrides of a cluster in pages, and writes their differences in batches.
+//! Reads the overrides of a cluster in pages, finds those that an edit makes invalid, and writes their differences in batches.
+
+use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
-use quorate_api::http::{Owner, PolicyChanged};
-use quorate_api::overrides::{OverrideBatch, OverrideList, OverrideView};
-use quorate_api::{OverrideDocument, SET_BYTES_MAX};
+use quorate_api::account_warnings::unfit_overrides::UnfitOverrides;
+use quorate_api::http::{Owner, PolicyChanged, policy_ref};
+use quorate_api::overrides::{OverrideBatch, OverrideList, OverrideState, OverrideView};
+use quorate_api::{OverrideDocument, PolicyDocument, SET_BYTES_MAX};
+use quorate_limits::{Policy, QuotaOverride};
 
 use super::diff::Changes;
 use crate::cli::Failure;
@@ -15,9 +19,44 @@ pub(super) const BATCH_MAX: usize = 1000;
 
 /// The overrides of a node that is ready: those of owner `api`, or all.
 pub(super) async fn in_force(server: &Server, only_own: bool) -> Result<Vec<OverrideView>, Failure> {
+    list(server, if only_own { "&owner=api" } else { "" }).await
+}
+
+/// Warnings for the edits of policies that make overrides stop applying, apart from those that `changes` write or delete.
+pub(super) async fn unfit_warnings(
+    server: &Server,
+    policies: &Changes<'_, PolicyDocument>,
+    changes: &Changes<'_, OverrideDocument>,
+) -> Vec<String> {
+    let replaced: BTreeSet<_> = changes.edited().map(|(name, ..)| name).collect();
+    let mut warnings = Vec::new();
+    for (name, before, after) in policies.edited() {
+        let (Ok(before), Some(Ok(after))) = (Policy::try_from(before), after.map(Policy::try_from)) else { continue };
+        let Some(mut unfit) = UnfitOverrides::of_edit(&before, &after) else { continue };
+        let stored = match list(server, &format!("&policy={name}")).await {
+            Ok(stored) => stored,
+            Err(Failure::Failed(why)) if why == too_old(server) => break,
+            Err(_) => {
+                warnings.push(format!("{name}: cannot read its overrides; check that they fit its new limits"));
+                continue;
+            }
+        };
+        let in_force = stored.iter().filter(|view| view.status.state != OverrideState::Expired);
+        for object in in_force.filter_map(|view| QuotaOverride::try_from(&view.document).ok()) {
+            if !replaced.contains(policy_ref(&object.name).as_str()) {
+                unfit.check(&object);
+            }
+        }
+        warnings.extend(unfit.warning().map(|warning| format!("{name}: {warning}")));
+    }
+    warnings
+}
+
+/// `filter` is empty, or further parameters of the query.
+async fn list(server: &Server, filter: &str) -> Result<Vec<OverrideView>, Failure> {
     server.find_ready().await.map_err(Failure::Failed)?;
     let progress = Progress::of(format!("reading the overrides of {server}"));
-    let first = format!("/v1/overrides?limit={BATCH_MAX}{}", if only_own { "&owner=api" } else { "" });
+    let first = format!("/v1/overrides?limit={BATCH_MAX}{filter}");
     let (mut all, mut path, mut bytes) = (Vec::new(), first.clone(), 0);
     loop {
         let (status, body) = server.get(&path).await.map_err(Failure::Failed)?;

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::account_warnings::unfit_overrides::unfit_override_warnings;
 use quorate_api::account_warnings::write_edit_warnings;
 use quorate_api::http::Warning;
 use quorate_api::{FileError, PolicyFiles, ReadError, read_policies};
@@ -102,7 +103,12 @@ pub(super) fn propose(node: &Arc<Node<Tokio>>, path: &Path) -> PolicyProposal {
             match long_work(|| read_policies(&[&path], false)) {
                 Ok(files) => {
                     let is_own = |owner, _: &_| owner == Owner::Files;
-                    let edits = long_work(|| write_edit_warnings(&files.policies, is_own, &node.rules()));
+                    let edits = long_work(|| {
+                        let rules = node.rules();
+                        let mut edits = write_edit_warnings(&files.policies, is_own, &rules);
+                        edits.extend(unfit_override_warnings(&files.policies, |it| it.owner == Owner::Files, &rules));
+                        edits
+                    });
                     let attempt = try_propose(&node, files).await;
                     // An attempt without a result may have taken effect, and the next one would then find no edit.
                     if attempt != Attempt::Refused && edits != logged {
