@@ -13,7 +13,7 @@ SECONDS ?= 3
 # "--clusters 10 --policies 500".
 SIZES ?=
 # The release of its part previous. tests/bench/src/previous.rs and the part's template name it too.
-BENCH_PREVIOUS = 0.3.0
+BENCH_PREVIOUS = 0.4.0
 
 # How long each parser is fuzzed, and which; all of them unless named.
 FUZZ ?= 600s

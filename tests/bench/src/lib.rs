@@ -105,7 +105,7 @@ pub struct Sizes {
 pub enum Part {
     /// Throughput next to other rate limiters, which must be installed, and next to the floor.
     Peers,
-    /// Throughput, failover and memory next to the previous release, which must be built.
+    /// Throughput with and without accounts, failover and memory next to the previous release, which must be built.
     Previous,
     /// Throughput of batches, leases, denials and reads.
     Decisions,
@@ -143,7 +143,7 @@ pub enum Part {
     Overrides,
     /// Decisions with accounts and with units, the memory of an account, and exports under load.
     Accounts,
-    /// Reports to accounts with ids, next to reports without, for five minutes each.
+    /// Reports to accounts with ids, for five minutes, in turns with reports without.
     Reports,
     /// Decisions through Envoy, which must be installed: with a binding, next to the rate limit service.
     Bindings,
@@ -162,7 +162,7 @@ impl Part {
     async fn measure(self, options: Options, sizes: Sizes) -> Result<Vec<Figure>, String> {
         match self {
             Self::Peers => peers::measure(options).await,
-            Self::Previous => previous::measure(options, sizes.state).await,
+            Self::Previous => previous::measure(options, sizes.state, sizes.accounts).await,
             Self::Decisions => decisions::measure(options).await,
             Self::Library => library::measure(options).await,
             Self::Features => features::measure(options).await,
@@ -181,7 +181,7 @@ impl Part {
             Self::Locks => locks::measure(options).await,
             Self::Overrides => overrides::measure(options, sizes.overrides).await,
             Self::Accounts => accounts::measure(options, sizes.accounts).await,
-            Self::Reports => accounts::reports::measure(options, sizes.reports).await,
+            Self::Reports => accounts::reports::measure(sizes.reports).await,
             Self::Bindings => bindings::measure(options).await,
             Self::Operator => {
                 let mut figures = operator::many_clusters(sizes.operator).await?;
@@ -201,11 +201,13 @@ pub async fn run(part: Part, options: Options, sizes: Sizes, has_default_sizes: 
     let figures = Box::pin(part.measure(options, sizes)).await?;
     println!("\n{}\n{name}: measured in {:.0} s", report::table(&figures), started.elapsed().as_secs_f64());
     report::write_results(&name, &figures)?;
+    let section = page::section(part, options, &figures);
     if !has_default_sizes {
-        println!("{} is unchanged: it needs the default sizes", page::PATH);
+        // Some templates name figures by their sizes, and have no section then.
+        println!("\n{}{} is unchanged: it needs the default sizes", section.unwrap_or_default(), page::PATH);
         return Ok(());
     }
-    let section = page::section(part, options, &figures)?;
+    let section = section?;
     if options.runs < RUNS_PUBLISHED || options.seconds < SECONDS_PUBLISHED || cfg!(debug_assertions) {
         let needs = format!("an optimized build, and {RUNS_PUBLISHED} runs of {SECONDS_PUBLISHED} s or more");
         println!("\n{section}{} is unchanged: it needs {needs}", page::PATH);

@@ -1,10 +1,12 @@
-//! Measures this build next to the previous release, in the same rounds: memory, throughput and failover.
+//! Measures this build next to the previous release, in the same rounds: throughput with and without accounts, memory and
+//! failover.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use quorate_harness::cluster::{Cluster, ClusterBuilder};
 
+use crate::accounts::{self, AccountSizes};
 use crate::memory::{self, StateSize};
 use crate::report::Figure;
 use crate::rows::{BATCHES, Row, SINGLES};
@@ -13,14 +15,20 @@ use crate::turns::in_turns;
 use crate::{Options, failures, servers};
 
 /// The release that the template names.
-const RELEASE: &str = "0.3.0";
+const RELEASE: &str = "0.4.0";
 const SIDES: [&str; 2] = ["this build", "previous"];
 const ROWS: [(Row, [&str; 2]); 2] =
     [(BATCHES, ["batches, this build", "batches, previous"]), (SINGLES, ["single, this build", "single, previous"])];
+/// Batches are first, so that their warm-up creates all accounts.
+const ACCOUNT_ROWS: [(Row, [&str; 2]); 2] = [
+    (BATCHES, ["account batches, this build", "account batches, previous"]),
+    (SINGLES, ["account single, this build", "account single, previous"]),
+];
 
-pub async fn measure(options: Options, size: StateSize) -> Result<Vec<Figure>, String> {
+pub async fn measure(options: Options, size: StateSize, account_sizes: AccountSizes) -> Result<Vec<Figure>, String> {
     let program = program()?;
-    let mut figures = under_load(options, size, &program).await?;
+    let mut figures = with_accounts(options, account_sizes.accounts, &program).await?;
+    figures.extend(under_load(options, size, &program).await?);
     figures.extend(failover(options, &program).await?);
     Ok(figures)
 }
@@ -35,6 +43,14 @@ fn program() -> Result<PathBuf, String> {
         return Err(format!("{} is not release {RELEASE}; {remedy}", program.display()));
     }
     Ok(program)
+}
+
+async fn with_accounts(options: Options, clients: u32, program: &Path) -> Result<Vec<Figure>, String> {
+    let policies = [accounts::monthly_accounts()];
+    let this = accounts::start(ClusterBuilder::new(3).exclusive(), &policies).await?;
+    let previous = accounts::start(ClusterBuilder::new(3).with_lock_of(&this).program(program), &policies).await?;
+    let rows = ACCOUNT_ROWS.map(|(row, names)| (Row { keys: clients, ..row }, names));
+    throughput::compare(options, [&this, &previous].map(Target::plain), &rows).await
 }
 
 async fn under_load(options: Options, size: StateSize, program: &Path) -> Result<Vec<Figure>, String> {

@@ -22,11 +22,11 @@ use crate::throughput::{self, Target};
 const COUNTERS_MAX: u64 = 200_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::Args)]
-#[command(next_help_heading = "Sizes of the part `accounts`")]
+#[command(next_help_heading = "Sizes of the parts `accounts` and `previous`")]
 pub struct AccountSizes {
     /// Clients of the decisions, and accounts whose memory is measured.
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
-    accounts: u32,
+    pub accounts: u32,
     /// Periods of the larger export; the smaller one has a tenth of them.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1600..=10_000_000))]
     periods: u32,
@@ -56,6 +56,10 @@ fn monthly(name: &str) -> Value {
     limit
 }
 
+pub fn monthly_accounts() -> Value {
+    account_policy(&json!([monthly("monthly")]))
+}
+
 /// The policy `p`. Every charge is compared with its thresholds, but none reaches one.
 fn account_policy(limits: &Value) -> Value {
     let mut policy = policy("p", PREFIX, limits);
@@ -63,7 +67,7 @@ fn account_policy(limits: &Value) -> Value {
     policy
 }
 
-async fn start(builder: ClusterBuilder, policies: &[Value]) -> Result<Cluster, String> {
+pub async fn start(builder: ClusterBuilder, policies: &[Value]) -> Result<Cluster, String> {
     let cluster = dated_cluster(builder, policies).await;
     set_counters_max(cluster.node(0), COUNTERS_MAX).await?;
     Ok(cluster)
