@@ -124,9 +124,11 @@ async fn check_that_got_503_is_not_resent_with_the_request_of_a_gateway() {
     // The first 8 are one batch each, which is all that a node has in flight. The others wait together with the gateway's.
     const CHECKS: u32 = 16;
     const GAP: Duration = Duration::from_millis(50);
-    let cluster = dated_cluster(ClusterBuilder::new(3), &[policy()]).await;
+    // A calendar limit would hide a late charge, because it charges nothing right after this outage.
+    let policies = [account_policy(&json!([{"name": "credit", "algorithm": "Balance", "limit": LIMIT}]), &[])];
+    let cluster = dated_cluster(ClusterBuilder::new(3), &policies).await;
     let bindings = [binding("patient", "10s", &json!([]))];
-    apply_set(cluster.node(0), &json!({"policies": [policy()], "bindings": bindings})).await.expect_status(200);
+    apply_set(cluster.node(0), &json!({"policies": policies, "bindings": bindings})).await.expect_status(200);
     let leader = cluster.leader().await;
     let [leader, follower, other] = [0, 1, 2].map(|offset| cluster.node((leader + offset) % 3));
     assert_eq!(billed(follower, "program").await, 0);
