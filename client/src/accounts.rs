@@ -35,8 +35,7 @@ pub struct Accounts<E = Error> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Account {
-    /// The open period of each `CalendarWindow` and `Balance` limit. [Retired](Period::is_retired) ones are included
-    /// unless one of them has the name of a current limit; [`Periods::of`] lists them all.
+    /// The open period of each `CalendarWindow` and `Balance` limit, including [retired](Period::is_retired) ones.
     pub periods: Vec<Period>,
     /// At most 100, the newest first.
     pub adjustments: Vec<Adjustment>,

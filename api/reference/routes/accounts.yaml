@@ -37,10 +37,9 @@ paths:
 
         `key.KEY` selects every period whose client has that value, also [retired](../accounts.md#retired-accounts) ones with further keys.
 
-        If the query names all `countBy` keys, the first page of open periods has that client's present ones, including a count
-        that began before the policy got `accounts`. It has the client's retired periods too, unless one has the name of a present
-        one. Those with further keys are always on later pages. Finding them takes a visit of all accounts, so such a page may be
-        empty and still have `next`.
+        If the query names all `countBy` keys, the client's own periods come first, and the open ones include a count that began before
+        the policy got `accounts`. Finding retired periods with further keys takes a visit of all accounts, about 4,000 for each page.
+        So a later page may be empty and still have `next`.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       - name: endedAfter

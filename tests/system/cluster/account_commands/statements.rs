@@ -157,7 +157,7 @@ async fn table_shows_a_lower_plan_and_retired_rows_and_events_show_denials() {
     node.admin_client().put_policy(&policy).await.unwrap();
     assert!(row().await.ends_with("; retired"));
     let of_client = run(node, "accounts llm/plans org=a").await.lines();
-    assert!(of_client[1].starts_with("org=a unit=x use 50 "), "it is on a later page: {of_client:?}");
+    assert!(of_client[1].starts_with("org=a unit=x use 50 "), "{of_client:?}");
     let deleted = run(node, "adjust llm/plans org=a --delete").await.lines();
     assert_eq!(deleted[0], "deleted the accounts of org=a in llm/plans, including 1 retired account with more keys");
     assert!(deleted[2].starts_with("org=a unit=x use 50 "), "{deleted:?}");

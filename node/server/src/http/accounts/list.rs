@@ -34,7 +34,7 @@ pub(super) async fn list(
         ListQuery::parse(query.as_deref(), Listed::Periods)?;
     let page = selected(&doors, &sender, &PolicyName { namespace, name }, &mut filter).await?;
     let (names, table) = (page.names(), csv.map(|options| Table { keys: page.keys(), options }));
-    let mut scan = Scan::new(doors, sender, page, filter, after);
+    let mut scan = Scan::new(doors, sender, page, filter, after.unwrap_or_default());
     if must_be_complete {
         check_not_pending(&scan)?;
     }
@@ -58,7 +58,10 @@ pub(super) async fn list(
         return Ok(with_headers(csv::respond(text.into()), verdict));
     }
     if scan.of_client().is_some() && top.is_none() {
-        periods.sort_by_key(|period| (names.iter().position(|name| **name == *period.name), period.start));
+        // Of several periods with one name, most libraries of 0.4.0 keep the last.
+        periods.sort_by_key(|period| {
+            (names.iter().position(|name| **name == *period.name), !period.is_retired, period.start)
+        });
     }
     let list = PeriodList {
         periods: periods.iter().map(Into::into).collect(),

@@ -166,15 +166,12 @@ pub(super) struct Cursor {
     pub stage: Stage,
 }
 
-/// Which accounts a list visits. One that names a client passes through several stages, and any other stays in the first.
+/// Which accounts a list visits. One that names a client passes through both stages, and any other stays in the first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Stage {
     /// All accounts of the client.
     #[default]
     Own,
-    /// These two replace `Own` if a retired period has the name of a present one.
-    OwnPresent,
-    OwnRetired,
     /// The retired accounts that have further keys.
     Others,
 }
@@ -184,8 +181,6 @@ impl Stage {
     fn suffix(self) -> &'static str {
         match self {
             Self::Own => "",
-            Self::OwnPresent => "p",
-            Self::OwnRetired => "r",
             Self::Others => "o",
         }
     }
@@ -207,7 +202,7 @@ impl FromStr for Cursor {
     }
 }
 
-const STAGES: [Stage; 4] = [Stage::Own, Stage::OwnPresent, Stage::OwnRetired, Stage::Others];
+const STAGES: [Stage; 2] = [Stage::Own, Stage::Others];
 
 fn position(digits: &str) -> Option<AccountPosition> {
     let (account, period) = digits.split_at_checked(32).filter(|(_, period)| period.len() == 8)?;

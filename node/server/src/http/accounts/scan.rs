@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use quorate_limits::{AccountPage, AccountPeriod, AccountPosition, Completeness, PeriodSpan, PolicyName};
+use quorate_limits::{AccountPage, AccountPeriod, AccountPosition, Completeness, PolicyName};
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::TimeSlice;
 
@@ -39,14 +39,12 @@ struct Lookup {
 
 impl Scan {
     /// `page` has the accounts of the filter's client, if it names one.
-    pub fn new(doors: Arc<Doors>, sender: Sender, page: AccountPage, filter: Filter, after: Option<Cursor>) -> Self {
+    pub fn new(doors: Arc<Doors>, sender: Sender, page: AccountPage, filter: Filter, after: Cursor) -> Self {
         let policy = page.policy().name.clone();
         let is_named = page.policy().count_by.iter().all(|key| filter.client.iter().any(|(given, _)| given == key));
         let completeness = page.completeness(filter.span, filter.name.as_deref());
         let lookup = is_named.then(|| Lookup::new(page, &filter));
-        let stage = lookup.as_ref().map_or(Stage::Own, |lookup| lookup.first_stage(&filter));
-        let next = after.or(Some(Cursor { stage, ..Cursor::default() }));
-        Self { doors, sender, policy, filter, lookup, next, completeness }
+        Self { doors, sender, policy, filter, lookup, next: Some(after), completeness }
     }
 
     pub fn of_client(&self) -> Option<&AccountPage> {
@@ -62,21 +60,16 @@ impl Scan {
 
     /// Passes the next periods to `take`, until that breaks or none is left. The period at which it breaks comes again.
     ///
-    /// For a named client it may end sooner: after a bounded number of steps, and after a stage of its own open periods.
+    /// For a named client it ends after a bounded number of steps, so that its own periods never wait for a large policy.
     pub async fn run(&mut self, mut take: impl FnMut(AccountPeriod) -> ControlFlow<()>) -> Result<(), Refusal> {
         let steps_max = if self.lookup.is_some() { LOOKUP_STEPS_MAX } else { usize::MAX };
         for _ in 0..steps_max {
             let Some(from) = self.next else { break };
             let flow = match &self.lookup {
-                Some(lookup) if from.stage != Stage::Others => {
+                Some(lookup) if from.stage == Stage::Own => {
                     let stop = lookup.visit(&self.filter, from, &mut take);
-                    self.next = stop.or_else(|| lookup.after(from.stage));
-                    // Programs read only the first page for a client's account.
-                    if stop.is_some() || self.filter.span == PeriodSpan::Open {
-                        ControlFlow::Break(())
-                    } else {
-                        ControlFlow::Continue(())
-                    }
+                    self.next = stop.or_else(|| lookup.others());
+                    stop.map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
                 }
                 _ => self.visit_page(from, &mut take).await?,
             };
@@ -132,39 +125,21 @@ impl Lookup {
         Self { has_others: !page.is_whole(&filter.client), page, periods }
     }
 
-    /// Of several open periods with one name, some programs take the first and others the last. So a retired one must not share
-    /// a page with the present one.
-    fn first_stage(&self, filter: &Filter) -> Stage {
-        let names = |is_retired: bool| -> BTreeSet<_> {
-            let periods = self.periods.iter().filter(|(_, period)| period.is_retired == is_retired);
-            periods.map(|(_, period)| &period.name).collect()
-        };
-        let is_ambiguous = filter.span == PeriodSpan::Open && !names(true).is_disjoint(&names(false));
-        if is_ambiguous { Stage::OwnPresent } else { Stage::Own }
-    }
-
-    /// Passes the periods of one stage to `take`. Returns the position at which that breaks.
+    /// Passes the client's own periods to `take`. Returns the position at which that breaks.
     fn visit(
         &self,
         filter: &Filter,
         from: Cursor,
         take: &mut impl FnMut(AccountPeriod) -> ControlFlow<()>,
     ) -> Option<Cursor> {
-        let is_in_stage = |period: &AccountPeriod| match from.stage {
-            Stage::OwnPresent => !period.is_retired,
-            Stage::OwnRetired => period.is_retired,
-            Stage::Own | Stage::Others => true,
-        };
-        self.periods.iter().filter(|(at, period)| *at >= from.at && is_in_stage(period)).find_map(|(at, period)| {
+        self.periods.iter().filter(|(at, _)| *at >= from.at).find_map(|(at, period)| {
             let period = filter.select(&self.page.policy().domain, period.clone())?;
             take(period).is_break().then_some(Cursor { at: *at, ..from })
         })
     }
 
-    /// Where the stage after this one begins.
-    fn after(&self, stage: Stage) -> Option<Cursor> {
-        let stage =
-            if stage == Stage::OwnPresent { Stage::OwnRetired } else { self.has_others.then_some(Stage::Others)? };
-        Some(Cursor { stage, ..Cursor::default() })
+    /// Where the search for retired accounts with further keys begins, if one is needed.
+    fn others(&self) -> Option<Cursor> {
+        self.has_others.then(|| Cursor { stage: Stage::Others, ..Cursor::default() })
     }
 }

@@ -196,7 +196,7 @@ async fn retired_rows_are_listed_and_deleted_by_any_of_their_keys() {
     assert_eq!(written["warnings"][0]["name"], "default/p", "{written}");
     shop.report("org=a", 5).await;
 
-    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[5], [70, 70, 70]]));
+    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[70, 70, 70, 5]]));
     assert_eq!(shop.list("?key.org=a").await["adjustments"], json!([]));
     let periods = shop.paged("?key.org=a", "periods").await.into();
     assert_eq!(each(&periods, "/used"), json!([5, 70, 70, 70]));
@@ -207,7 +207,7 @@ async fn retired_rows_are_listed_and_deleted_by_any_of_their_keys() {
     assert_eq!(shop.delete("").await.status, 400);
     assert_eq!(ok(&shop.delete("?key.team=3").await), json!({"deleted": true, "retired": 1}));
     assert_eq!(ok(&shop.delete("?key.org=a&key.team=2").await), json!({"deleted": true}));
-    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[5], [70]]));
+    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[70, 5]]));
     assert_eq!(ok(&shop.delete("?key.org=a").await), json!({"deleted": true, "retired": 1}));
     assert_eq!(ok(&shop.delete("?key.org=a").await), json!({"deleted": false}));
     assert_eq!(each(&shop.list("").await["periods"], "/client"), json!([{"org": "b", "team": "1"}]));
@@ -221,14 +221,14 @@ async fn key_that_only_retired_rows_have_never_selects_the_present_account() {
     shop.report("org=a team=1 user=u", 70).await;
     shop.put("p", credit(&["org"])).await;
     shop.report("org=a", 5).await;
-    assert_eq!(shop.used_by_page("?key.org=a&key.team=1").await, json!([[], [70]]));
+    assert_eq!(shop.used_by_page("?key.org=a&key.team=1").await, json!([[70]]));
     assert_eq!(ok(&shop.delete("?key.org=a&key.team=1").await), json!({"deleted": true, "retired": 1}));
     assert_eq!(each(&shop.list("").await["periods"], "/used"), json!([5]));
 }
 
-/// Of the libraries of 0.4.0, which read only that page, one takes the first period of a name, and two take the last.
+/// The Python and TypeScript libraries of 0.4.0 keep the last period of a name.
 #[tokio::test(flavor = "multi_thread")]
-async fn first_page_of_a_client_has_no_retired_row_next_to_its_successor() {
+async fn retired_row_of_a_client_comes_before_its_successor() {
     let shop = Shop::with(credit(&["org"])).await;
     shop.report("org=a", 70).await;
     let mut spec = credit(&["org"]);
@@ -240,7 +240,7 @@ async fn first_page_of_a_client_has_no_retired_row_next_to_its_successor() {
     spec["limits"][0]["unit"] = "usd".into();
     shop.put("p", spec).await;
     ok(&shop.post("/v1/report", "org=a", json!({"costs": {"usd": 3}})).await);
-    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[3], [5, 70]]));
+    assert_eq!(shop.used_by_page("?key.org=a").await, json!([[5, 3, 70]]));
     assert_eq!(shop.paged("?key.org=a", "periods").await.len(), 3);
     assert_eq!(shop.lines("?key.org=a&format=csv").await.len(), 1 + 3);
     assert_eq!(each(&shop.list("?key.org=a&top=9").await["periods"], "/used"), json!([3, 70, 5]));
@@ -263,10 +263,11 @@ async fn lookup_visits_a_bounded_number_of_accounts_for_each_page() {
     shop.put("p", counted_by(&["org"])).await;
     shop.report("org=7", 5).await;
     let pages = shop.used_by_page("?key.org=7").await;
-    let [own, first, second] = &pages.as_array().unwrap()[..] else { panic!("{pages}") };
-    assert_eq!(own, &json!(vec![5; 8]));
-    assert_eq!(first.as_array().unwrap().len() + second.as_array().unwrap().len(), 8, "{pages}");
-    assert_eq!(&each(&shop.list("?key.org=7&top=99").await["periods"], "/used"), own);
+    let [first, second] = &pages.as_array().unwrap()[..] else { panic!("{pages}") };
+    let (first, second) = (first.as_array().unwrap(), second.as_array().unwrap());
+    assert_eq!(first.iter().filter(|used| **used == 5).count(), 8, "the present periods come first: {pages}");
+    assert_eq!(first.len() + second.len(), 16, "{pages}");
+    assert_eq!(each(&shop.list("?key.org=7&top=99").await["periods"], "/used"), json!(vec![5; 8]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -25,7 +25,7 @@ export const customerKeys = () => shownKeys;
  * @param {string} policy
  * @param {Client} client
  * @param {string[][]} span
- * @param {boolean} readsAll Otherwise only the first page, which has the periods that are not retired.
+ * @param {boolean} readsAll Otherwise only the first page, which has all periods that are not retired.
  * @returns {Promise<{periods: Period[], adjustments?: Adjustment[], hasMore?: boolean}>}
  */
 async function readPeriods(policy, client, span, readsAll) {
