@@ -50,6 +50,11 @@ impl StateMachine {
                 Arc::make_mut(&mut state.statements).note_date_jump(&state.register.peaks, state.now);
             }
         }
+        // Plain counters follow the date back, so periods that end earlier can get use without an account.
+        if state.statements.accounts_removed.values().any(|removed| after.seconds() < *removed) {
+            let removals = Arc::make_mut(&mut state.statements).accounts_removed.values_mut();
+            removals.for_each(|removed| *removed = after.seconds().min(*removed));
+        }
         // Without accounts or books nobody has read a statement, so a wrong first date spoils none.
         if let Some(ends) = state.register.peaks.keep_reached(before, after)
             && (has_had_accounts || state.table.rows_with_books().next().is_some())

@@ -99,11 +99,11 @@ fn follow_time_without_accounts(
     policy: PolicyId,
     row: &PolicyRow,
 ) {
-    let (after, today) = (state.table.row(policy).map(|row| &row.policy), state.account_clock().today.seconds());
+    let (after, clock) = (state.table.row(policy).map(|row| &row.policy), state.account_clock());
     let has_accounts = after.is_some_and(|after| after.options.accounts.is_some());
     if row.policy.options.accounts.is_some() {
         if after.is_some() && !has_accounts {
-            Arc::make_mut(statements).accounts_removed.insert(policy, today);
+            Arc::make_mut(statements).accounts_removed.insert(policy, clock.today.seconds());
         }
         return;
     }
@@ -120,7 +120,7 @@ fn follow_time_without_accounts(
         let ends = CalendarEnds {
             calendar: calendar.clone(),
             is_varied: state.overrides.varies_calendar(row, limit),
-            within: EndRange::between(removed.unwrap_or(0), today),
+            within: EndRange::between(removed.unwrap_or(0), clock.reached()),
             has_running: !(has_accounts && successor.is_some()) && has_counters(state, policy, &limit.name),
         };
         Arc::make_mut(statements).add_losses(&row.policy.name, &limit.name.as_str().into(), &Losses::unnamed(ends));

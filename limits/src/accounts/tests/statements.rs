@@ -284,6 +284,26 @@ fn only_ends_that_pass_while_accounts_is_removed_are_unnamed() {
 }
 
 #[test]
+fn end_that_passes_again_without_accounts_is_unnamed() {
+    let mut world = world(billed(vec![monthly()]));
+    world.advance_to("2027-04-01T02:00:00Z").put(plain(vec![monthly()]));
+    world.set_date("2027-03-31T22:00:00Z");
+    assert!(world.admits(&tokens("a", 10)));
+    world.advance_to("2027-04-01T01:00:00Z").put(billed(vec![monthly()]));
+    assert_eq!((world.lost(MARCH), world.lost(APRIL)), (vec![Lost::Unnamed], vec![]));
+}
+
+#[test]
+fn end_that_passed_without_accounts_stays_unnamed_after_a_step_back() {
+    let mut world = world(plain(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    assert!(world.advance_to("2027-04-01T02:00:00Z").admits(&tokens("a", 1)));
+    world.set_date("2027-03-31T22:00:00Z");
+    world.put(billed(vec![monthly()]));
+    assert_eq!(world.lost(MARCH), [Lost::Unnamed]);
+}
+
+#[test]
 fn running_counter_is_unnamed_if_its_limit_goes_when_accounts_come() {
     let mut world = world(plain(vec![monthly()]));
     assert!(world.admits(&tokens("a", 10)));
