@@ -171,6 +171,7 @@ impl Accounts {
         self.follow_plans(model);
         if let Some((command, outcome)) = applied {
             self.apply(model, command, outcome)?;
+            self.pass_keys_on(model);
         }
         self.follow_reservations(model)?;
         self.follow_plans(model);
