@@ -1,11 +1,13 @@
 //! The calls that a seller's programs make for the policy `shop/plans`. An unexpected status panics.
 
 use std::fmt;
+use std::rc::Rc;
 
 use quorate_driver::{Driver, Response};
 use serde_json::{Value, json};
 
-use crate::calendar::{self, Date, NEVER};
+use crate::calendar::{self, Cycle, Date, NEVER};
+use crate::price_list::Terms;
 
 pub const ACCOUNTS: &str = "/v1/accounts/shop/plans";
 pub const POLICY: &str = "/v1/policies/shop/plans";
@@ -13,6 +15,8 @@ pub const POLICY: &str = "/v1/policies/shop/plans";
 /// The feature level of version 0.4.0, which has the faults that the auditor must find.
 pub const OLD_LEVEL: u32 = 4;
 pub const LEVEL: u32 = 5;
+
+const PAGES_MAX: usize = 10;
 
 /// A period in a list, an event or the response to an adjustment.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,11 +32,11 @@ pub struct Row {
     pub overage: i64,
     pub is_final: bool,
     pub retired: bool,
-    pub json: Value,
+    pub json: Rc<Value>,
 }
 
 impl Row {
-    pub fn new(json: &Value) -> Self {
+    pub fn new(json: Value) -> Self {
         let number = |field: &str| json[field].as_i64().unwrap_or_else(|| panic!("{field} is missing in {json}"));
         Self {
             org: json["client"]["org"].as_str().unwrap().to_owned(),
@@ -46,8 +50,12 @@ impl Row {
             overage: number("overage"),
             is_final: json["final"] == true,
             retired: json["retired"] == true,
-            json: json.clone(),
+            json: Rc::new(json),
         }
+    }
+
+    pub fn terms(&self) -> Terms {
+        Terms { limit: self.plan_limit, soft: self.json["soft"] == true }
     }
 
     /// What a program written for version 0.4.0 computes. Negative in debt.
@@ -82,8 +90,8 @@ pub struct Span {
 
 impl Span {
     /// The month that contains `date`.
-    pub fn month(date: Date) -> Self {
-        Self { after: calendar::month_start(date, 0), by: calendar::month_end(date), name: None }
+    pub fn month(cycle: Cycle, date: Date) -> Self {
+        Self { after: cycle.month_start(date, 0), by: cycle.month_end(date), name: None }
     }
 
     pub fn selects(&self, name: &str, end: Date) -> bool {
@@ -134,9 +142,8 @@ pub fn succeeded(response: &Response) -> Value {
     response.json()
 }
 
-fn rows(list: &Value) -> Vec<Row> {
-    assert!(list["next"].is_null(), "the list has a second page");
-    list["periods"].as_array().unwrap().iter().map(Row::new).collect()
+fn rows(pages: &mut [Value]) -> Vec<Row> {
+    pages.iter_mut().flat_map(|page| page["periods"].as_array_mut().unwrap().drain(..)).map(Row::new).collect()
 }
 
 fn sorted(mut rows: Vec<Row>) -> Vec<Row> {
@@ -207,23 +214,33 @@ impl Api {
         succeeded(&self.try_adjust(body))
     }
 
+    /// All pages of a list of periods.
+    fn pages(&mut self, query: &str) -> Vec<Value> {
+        let mut pages = vec![succeeded(&self.get(&format!("{ACCOUNTS}?{query}")))];
+        while let Some(next) = pages.last().unwrap()["next"].as_str() {
+            assert!(pages.len() < PAGES_MAX, "the list does not end");
+            pages.push(succeeded(&self.get(&format!("{ACCOUNTS}?{query}&after={next}"))));
+        }
+        pages
+    }
+
     /// The open periods that `query` selects, sorted.
     pub fn open_rows(&mut self, query: &str) -> Vec<Row> {
-        sorted(rows(&succeeded(&self.get(&format!("{ACCOUNTS}?{query}")))))
+        sorted(rows(&mut self.pages(query)))
     }
 
     /// The open periods, those nearest to their limits first.
     pub fn top_rows(&mut self) -> Vec<Row> {
-        rows(&succeeded(&self.get(&format!("{ACCOUNTS}?top=10"))))
+        rows(&mut self.pages("top=10"))
     }
 
     pub fn statement(&mut self, span: &Span) -> Statement {
-        let list = succeeded(&self.get(&format!("{ACCOUNTS}?{}", span.query())));
+        let mut pages = self.pages(&span.query());
         Statement {
-            rows: sorted(rows(&list)),
-            complete: list["complete"] != false,
-            pending: texts(&list["pending"]),
-            lost: texts(&list["lost"]),
+            rows: sorted(rows(&mut pages)),
+            complete: pages.iter().all(|page| page["complete"] != false),
+            pending: pages.iter().flat_map(|page| texts(&page["pending"])).collect(),
+            lost: pages.iter().flat_map(|page| texts(&page["lost"])).collect(),
         }
     }
 
@@ -246,7 +263,7 @@ impl Api {
             id: event["id"].as_str().unwrap().to_owned(),
             threshold: event["data"]["threshold"].as_i64().unwrap(),
             denied: event["data"]["denied"] == true,
-            row: Row::new(&event["data"]),
+            row: Row::new(event["data"].clone()),
         };
         list["events"].as_array().unwrap().iter().map(event).collect()
     }

@@ -5,36 +5,70 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::api::Row;
-use crate::calendar::{self, Date};
-use crate::period::Period;
-use crate::price_list::{Deal, Limit, Meter, Plan, PriceList, Terms};
+use crate::calendar::{self, Cycle, DAY, Date, HOUR};
+use crate::period::{Figures, Period};
+use crate::price_list::{Contract, Deal, Effect, Limit, Meter, Plan, PriceList, Terms};
+use crate::schedule::{Predecessor, Schedule, ZONES_APART};
+use crate::sentences::{Findings, Sentence};
 
 /// A customer: its value of the key `org`.
 pub type Org = &'static str;
 pub const ORGS: [Org; 2] = ["acme", "globex"];
 
+/// An index into [`Ledger::pages`].
+pub type PageNumber = usize;
+
+/// How a row names its period.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeriodKey {
-    pub org: String,
+    pub org: Org,
     pub name: String,
     pub end: Date,
 }
 
 impl PeriodKey {
-    pub fn of(row: &Row) -> Self {
-        Self { org: row.org.clone(), name: row.name.clone(), end: row.end }
+    pub fn names(&self, row: &Row) -> bool {
+        self.end == row.end && self.is_of(&row.org, &row.name)
     }
 
-    pub fn names(&self, row: &Row) -> bool {
-        self.org == row.org && self.name == row.name && self.end == row.end
+    pub fn is_of(&self, org: &str, name: &str) -> bool {
+        self.org == org && self.name == name
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// Open, and nobody relies on its end yet: it is unused, or the date has just been set back.
+    Planned,
+    Running,
+    Ended,
+    /// Its customer was deleted.
+    Deleted,
+}
+
+/// One period of one limit of one customer.
+#[derive(Clone)]
+pub struct Page {
+    pub key: PeriodKey,
+    pub meter: Meter,
+    pub stage: Stage,
+    pub period: Period,
+    /// The terms that it had when the cluster last ran in it, if a deal has expired between then and its end.
+    pub last_seen_terms: Option<Terms>,
+    /// Those that were in force while it was open, the present one last.
+    cycles: Vec<Cycle>,
+    /// The one that its end follows.
+    ending_cycle: Cycle,
+    /// By how much its end may be off. No request has carried the right one, so the node had to estimate it.
+    slack: i64,
+    /// Its end before the date was last set back.
+    former_end: Option<Date>,
 }
 
 /// What a reservation holds of one limit.
 #[derive(Clone)]
 pub struct Held {
-    pub meter: Meter,
-    pub period: PeriodKey,
+    pub page: PageNumber,
     pub entry: usize,
     pub amount: i64,
 }
@@ -44,6 +78,8 @@ pub struct Reservation {
     pub id: String,
     pub expires: Date,
     pub held: Vec<Held>,
+    /// The periods that its settlement can change, which includes those of units that it has not reserved.
+    pub made_in: Vec<PageNumber>,
 }
 
 /// A report or an adjustment with an `id`, which its sender may send again.
@@ -56,10 +92,10 @@ pub struct Receipt {
 #[derive(Clone, Default)]
 pub struct Customer {
     pub deal: Option<Deal>,
-    /// The plan that the seller last named, for each name that the monthly limit has had.
-    pub plans: BTreeMap<String, Plan>,
-    /// When a request last named the plan and was charged to the present monthly limit.
-    pub plan_stored: Option<Date>,
+    /// The plan that the seller last named.
+    pub plan: Plan,
+    /// Until when the customer surely has an account that knows `plan`.
+    pub plan_known_until: Option<Date>,
 }
 
 /// The latest change of a limit's name.
@@ -73,18 +109,23 @@ pub struct Renaming {
 pub struct Ledger {
     pub price_list: PriceList,
     pub customers: BTreeMap<Org, Customer>,
-    pub periods: BTreeMap<PeriodKey, Period>,
+    /// In the order in which they began.
+    pub pages: Vec<Page>,
+    /// The pages that have not ended, also those of retired limits.
+    pub open: Vec<PageNumber>,
     pub reservations: Vec<Reservation>,
     pub reports: Vec<Receipt>,
     pub adjustments: Vec<Receipt>,
     pub event_ids: BTreeSet<String>,
-    /// Ended periods with figures whose customer was deleted.
+    /// Periods with something to invoice whose customer was deleted.
     pub deleted: BTreeSet<PeriodKey>,
     pub renaming: Option<Renaming>,
     /// How many names the limits have had.
     pub names: usize,
-    /// The latest date that the cluster has had.
+    /// The cluster's date. It ignores a step back of less than a day.
     pub now: Date,
+    /// The latest date that the cluster has had.
+    pub latest: Date,
 }
 
 impl Ledger {
@@ -92,7 +133,8 @@ impl Ledger {
         let mut ledger = Self {
             price_list,
             customers: ORGS.into_iter().map(|org| (org, Customer::default())).collect(),
-            periods: BTreeMap::new(),
+            pages: Vec::new(),
+            open: Vec::new(),
             reservations: Vec::new(),
             reports: Vec::new(),
             adjustments: Vec::new(),
@@ -101,6 +143,7 @@ impl Ledger {
             renaming: None,
             names: 1,
             now,
+            latest: now,
         };
         ledger.follow_terms();
         ledger
@@ -111,53 +154,196 @@ impl Ledger {
     }
 
     pub fn plan(&self, org: Org) -> Plan {
-        self.customers[org].plans.get(self.price_list.monthly()).copied().unwrap_or_default()
+        self.customers[org].plan
     }
 
     pub fn set_plan(&mut self, org: Org, plan: Plan) {
-        let name = self.price_list.monthly().to_owned();
-        self.customer(org).plans.insert(name, plan);
-        self.follow_terms();
+        if std::mem::replace(&mut self.customer(org).plan, plan) != plan {
+            self.follow_terms();
+        }
     }
 
-    /// Whether the customer surely has an account that knows its plan. An idle one is deleted after a month at the
-    /// earliest.
-    pub fn may_omit_plan(&self, org: Org) -> bool {
-        self.customers[org].plan_stored.is_some_and(|date| self.now < calendar::month_start(date, 2))
+    /// Whether the policy leaves the customer's requests on this plan alone.
+    pub fn is_exempt(&self, org: Org, plan: Plan) -> bool {
+        self.price_list.contract(Meter::Monthly, plan, self.customers[org].deal, self.now).is_none()
     }
 
-    pub fn terms(&self, org: Org, meter: Meter, date: Date) -> Terms {
-        self.price_list.terms(meter, self.plan(org), self.customers[org].deal, date)
+    pub fn find_open(&self, org: &str, name: &str) -> Option<PageNumber> {
+        self.open.iter().copied().find(|&page| self.pages[page].key.is_of(org, name))
     }
 
-    pub fn open_key(&self, org: Org, limit: &Limit) -> PeriodKey {
-        PeriodKey { org: org.to_owned(), name: limit.name.clone(), end: limit.meter.end(self.now) }
+    pub fn find(&self, row: &Row) -> Option<PageNumber> {
+        self.pages.iter().rposition(|page| page.key.names(row) && page.stage != Stage::Deleted)
     }
 
-    pub fn period(&mut self, key: &PeriodKey) -> &mut Period {
-        self.periods.get_mut(key).unwrap()
+    /// The period of an event, which may have the forecast end of an unused one.
+    pub fn find_announced(&self, row: &Row) -> Option<PageNumber> {
+        let unused = self.find_open(&row.org, &row.name).filter(|&page| !self.pages[page].period.is_used);
+        self.find(row).or(unused)
     }
 
-    /// Gives the open periods the terms in force.
+    /// The open page of the limit that has this meter now.
+    pub fn open_page(&self, org: Org, meter: Meter) -> PageNumber {
+        self.find_open(org, &self.price_list.limit(meter).unwrap().name).unwrap()
+    }
+
+    pub fn open_pages(&self) -> impl Iterator<Item = &Page> {
+        self.open.iter().map(|&page| &self.pages[page])
+    }
+
+    pub fn period(&mut self, page: PageNumber) -> &mut Period {
+        &mut self.pages[page].period
+    }
+
+    /// Gives the open periods the terms in force, and opens those that are missing.
     pub fn follow_terms(&mut self) {
-        self.follow_terms_until(self.now);
+        for org in ORGS {
+            for index in 0..self.price_list.limits.len() {
+                let Limit { meter, ref name } = self.price_list.limits[index];
+                let contract = self.contract(org, meter, self.now);
+                match (self.find_open(org, name), contract) {
+                    (None, _) => self.open_period(org, meter, contract),
+                    (Some(page), Some(contract)) => self.follow_contract(page, contract),
+                    (Some(_), None) => {}
+                }
+            }
+        }
     }
 
-    /// Gives the open periods the terms that they have at `date`, or at their end if that is earlier.
-    fn follow_terms_until(&mut self, date: Date) {
-        for org in ORGS {
-            for limit in &self.price_list.limits {
-                let key = self.open_key(org, limit);
-                let terms = self.terms(org, limit.meter, date.min(key.end - 1));
-                self.periods.entry(key).or_insert_with(|| Period::new(terms)).set_terms(terms);
-            }
+    fn contract(&self, org: Org, meter: Meter, date: Date) -> Option<Contract> {
+        let Customer { plan, deal, .. } = self.customers[org];
+        self.price_list.contract(meter, plan, deal, date)
+    }
+
+    fn open_period(&mut self, org: Org, meter: Meter, contract: Option<Contract>) {
+        let Contract { terms, cycle } = contract.unwrap_or(self.price_list.standard(meter));
+        let key = PeriodKey { org, name: self.price_list.limit(meter).unwrap().name.clone(), end: 0 };
+        let previous = self.pages.iter().rfind(|page| page.key.is_of(org, &key.name));
+        // An unused one may have kept the end with which it began, and still be open.
+        let unused = previous.filter(|page| !page.period.is_used);
+        let mut cycles: Vec<_> = unused.iter().flat_map(|page| page.cycles.iter().rev().take(2)).copied().collect();
+        cycles.push(cycle);
+        self.open.push(self.pages.len());
+        self.pages.push(Page {
+            key,
+            meter,
+            stage: Stage::Planned,
+            period: Period::new(terms),
+            last_seen_terms: None,
+            cycles,
+            ending_cycle: cycle,
+            slack: 0,
+            former_end: None,
+        });
+        self.plan_end(self.pages.len() - 1);
+    }
+
+    fn follow_contract(&mut self, number: PageNumber, contract: Contract) {
+        let page = &mut self.pages[number];
+        page.period.set_terms(contract.terms);
+        if page.cycles.last() != Some(&contract.cycle) {
+            page.cycles.push(contract.cycle);
+            self.plan_end(number);
+        }
+    }
+
+    /// An unused period follows the present billing day.
+    fn plan_end(&mut self, number: PageNumber) {
+        if !self.pages[number].period.is_used {
+            let schedule = self.schedule(number);
+            let page = &mut self.pages[number];
+            page.ending_cycle = *page.cycles.last().unwrap();
+            page.key.end = schedule.planned_end(page.ending_cycle);
+        }
+    }
+
+    fn schedule(&self, number: PageNumber) -> Schedule {
+        let Page { ref key, meter, .. } = self.pages[number];
+        let is_recent = |page: &&Page| page.key.end > self.now - 2 * DAY && page.stage == Stage::Ended;
+        let earlier = self.pages.iter().filter(is_recent).filter(|page| page.key.is_of(key.org, &key.name));
+        let predecessor = |page: &Page| Predecessor {
+            end: page.key.end,
+            starts_on: page.ending_cycle.starts_on,
+            is_used: page.period.is_used && !page.period.is_unnamed,
+        };
+        Schedule { meter, now: self.now, predecessors: earlier.map(predecessor).collect() }
+    }
+
+    /// Notes a report or adjustment that names `plan`. Without the customer's plan, it may not select its calendar.
+    pub fn expect_estimate(&mut self, org: Org, plan: Option<Plan>) {
+        let depends_on_plan = |deal: Deal| matches!(deal.effect, Effect::SetsWithCycle(..)) && !deal.beats_plans;
+        let is_unknown = plan.is_none() && self.customers[org].deal.is_some_and(depends_on_plan);
+        let number = self.open_page(org, Meter::Monthly);
+        if self.pages[number].period.is_used {
+            return;
+        }
+        if self.is_exempt(org, self.plan(org)) {
+            // An exempt customer has no billing day of its own, and may keep a former one.
+            let own = self.pages.iter().filter(|page| page.key.org == org).flat_map(|page| page.cycles.clone());
+            let former: BTreeSet<_> = own.chain([self.price_list.cycle]).collect();
+            self.pages[number].cycles.splice(..0, former);
+        } else if !is_unknown {
+            return;
+        }
+        self.pages[number].slack = ZONES_APART;
+    }
+
+    /// Notes that the date was set back. Requests then cannot carry the ends of periods that begin later.
+    pub fn expect_estimates(&mut self) {
+        for &number in &self.open {
+            let page = &mut self.pages[number];
+            page.slack = if page.meter == Meter::Monthly { ZONES_APART } else { HOUR };
+        }
+    }
+
+    /// Checks the end that the list shows for an open period, and adopts it. An unused one is only a forecast.
+    pub fn see_end(&mut self, number: PageNumber, row: &Row, findings: &mut Findings) {
+        let page = &self.pages[number];
+        let planned = page.key.end;
+        if page.meter == Meter::Credit || (page.stage == Stage::Running && row.end == planned) {
+            return;
+        }
+        let schedule = self.schedule(number);
+        let may_be_joined = page.period.is_used && page.cycles.iter().any(|&cycle| schedule.may_join(cycle));
+        let slack = if may_be_joined { schedule.sliver() } else { page.slack };
+        let is_near = |end: Date| (row.end - end).abs() <= slack;
+        let cycle = if !page.period.is_used || is_near(planned) {
+            Some(page.ending_cycle).filter(|_| self.now < row.end && !schedule.is_too_late(row.end))
+        } else {
+            let cycles = page.cycles.iter().copied().filter(|_| page.stage == Stage::Planned);
+            cycles.rev().find(|&cycle| schedule.possible_ends(cycle).into_iter().any(is_near))
+        };
+        findings.require(Sentence::BillingDayIsKept, cycle.is_some(), || {
+            format!("{row} until {}, but the ledger has {}", row.json["end"], calendar::format(planned))
+        });
+        let page = &mut self.pages[number];
+        if page.period.is_used {
+            (page.key.end, page.stage, page.slack) = (row.end, Stage::Running, slack);
+            page.ending_cycle = cycle.unwrap_or(page.ending_cycle);
         }
     }
 
     /// Lets time pass, in which deals and reservations expire and periods end.
     pub fn pass(&mut self, date: Date) {
-        self.follow_terms_until(date);
-        self.now = date;
+        for number in std::mem::take(&mut self.open) {
+            let Page { ref key, meter, .. } = self.pages[number];
+            if date < key.end {
+                self.open.push(number);
+                continue;
+            }
+            let last = self.contract(key.org, meter, key.end - 1).filter(|_| self.price_list.has(&key.name));
+            if let Some(contract) = last {
+                self.period(number).set_terms(contract.terms);
+            }
+            self.pages[number].stage = Stage::Ended;
+        }
+        (self.now, self.latest) = (date, self.latest.max(date));
+        for customer in self.customers.values_mut() {
+            customer.plan_known_until.take_if(|until| *until <= date);
+            if let Some(deal) = &mut customer.deal {
+                deal.has_expired |= deal.expires <= date;
+            }
+        }
         self.follow_terms();
         let percent = if self.price_list.refunds_expired { 0 } else { 100 };
         while let Some(expired) = self.reservations.iter().position(|reservation| reservation.expires < date) {
@@ -165,20 +351,78 @@ impl Ledger {
         }
     }
 
+    /// Like [`Self::pass`], but the cluster runs at none of the dates in between.
+    pub fn skip_to(&mut self, date: Date) {
+        let open = self.open.clone();
+        let seen: Vec<_> = self.open_pages().map(|page| page.period.terms).collect();
+        self.pass(date);
+        for (number, terms) in open.into_iter().zip(seen) {
+            let page = &mut self.pages[number];
+            page.last_seen_terms = (page.stage == Stage::Ended && page.period.terms != terms).then_some(terms);
+        }
+    }
+
+    /// Changes the date while no time passes. A step back must be longer than a day. `shown` is listed afterwards.
+    pub fn leap(&mut self, date: Date, shown: &[Row]) {
+        let step = date - self.now;
+        let expiries = self.reservations.iter_mut().map(|reservation| &mut reservation.expires);
+        let receipts = self.reports.iter_mut().chain(&mut self.adjustments).map(|receipt| &mut receipt.sent);
+        for moment in expiries.chain(receipts).chain(self.renaming.as_mut().map(|renaming| &mut renaming.date)) {
+            *moment += step;
+        }
+        if step > 0 {
+            // A period that has moved back may return with the date.
+            for &number in &self.open {
+                let Page { key, period, former_end, .. } = &mut self.pages[number];
+                let has_returned = |row: &&Row| Some(row.end) == *former_end && Figures::of(row) == period.figures;
+                if let Some(row) = shown.iter().filter(has_returned).find(|row| key.is_of(&row.org, &row.name)) {
+                    key.end = row.end;
+                }
+            }
+            return self.skip_to(date);
+        }
+        self.expect_estimates();
+        self.now = date;
+        for number in self.open.clone() {
+            let page = &mut self.pages[number];
+            (page.stage, page.former_end) = (Stage::Planned, Some(page.key.end));
+            self.plan_end(number);
+        }
+        // A period that moves back becomes idle sooner.
+        self.know_plans_until(date + 27 * DAY);
+    }
+
+    /// Says that the accounts that know the customers' plans may be gone at `date`.
+    pub fn know_plans_until(&mut self, date: Date) {
+        for customer in self.customers.values_mut() {
+            customer.plan_known_until = customer.plan_known_until.map(|until| until.min(date));
+        }
+    }
+
     /// Ends the reservation with this index, of which `percent` were used.
     pub fn settle(&mut self, index: usize, percent: i64) {
         for held in self.reservations.remove(index).held {
-            self.period(&held.period).settle(held.entry, held.amount * percent / 100);
+            self.period(held.page).settle(held.entry, held.amount * percent / 100);
         }
     }
 
     pub fn delete_customer(&mut self, org: Org) {
-        let has_ended = |key: &PeriodKey, period: &Period| key.end <= self.now && !period.figures.are_zero();
-        let ended = self.periods.iter().filter(|(key, period)| key.org == org && has_ended(key, period));
-        self.deleted.extend(ended.map(|(key, _)| key.clone()));
-        self.periods.retain(|key, _| key.org != org);
+        for page in self.pages.iter_mut().filter(|page| page.key.org == org) {
+            let figures = page.period.figures;
+            if page.stage != Stage::Deleted && (figures.used > 0 || (page.stage == Stage::Ended && !figures.are_zero()))
+            {
+                self.deleted.insert(page.key.clone());
+            }
+            page.stage = Stage::Deleted;
+        }
+        self.open.retain(|&page| self.pages[page].key.org != org);
         let customer = self.customer(org);
         *customer = Customer { deal: customer.deal, ..Customer::default() };
         self.follow_terms();
+    }
+
+    /// The periods that should have a row with figures.
+    pub fn billed(&self) -> impl Iterator<Item = &Page> {
+        self.pages.iter().filter(|page| page.stage != Stage::Deleted && !page.period.figures.are_zero())
     }
 }

@@ -10,10 +10,6 @@ use crate::calendar::NEVER;
 use crate::price_list::{THRESHOLDS, Terms};
 use crate::sentences::{Findings, Sentence};
 
-/// A node keeps this many changes of plan apart while a reservation is open. Beyond that, open reservations may count
-/// under the highest plan, which the seller accepts for the sake of bounded memory.
-const PLAN_CHANGES_KEPT: usize = 7;
-
 /// An amount that was served or reserved, and the plan's limit at that time.
 #[derive(Clone, Copy)]
 struct Served {
@@ -57,17 +53,14 @@ pub struct Period {
     pub terms: Terms,
     pub figures: Figures,
     pub coverage: Coverage,
-    /// It has usage from before the policy had `accounts`, and so may have no row.
-    pub may_be_unnamed: bool,
-    /// The entries of open reservations.
-    open_entries: BTreeSet<usize>,
-    /// How often the plan has changed between charges since no reservation was open.
-    plan_changes: usize,
-    /// The entries of reservations that were open beyond [`PLAN_CHANGES_KEPT`].
-    outlasting_entries: BTreeSet<usize>,
-    last_served_under: Option<i64>,
+    /// Something was charged, reserved or adjusted, even if it was taken back.
+    pub is_used: bool,
+    /// It has only usage from before the policy had `accounts`, and no list has shown it yet.
+    pub is_unnamed: bool,
     /// The limits of all plans that were in force.
     plan_limits: BTreeSet<i64>,
+    /// Those of soft plans.
+    soft_limits: BTreeSet<i64>,
     /// The plan's limit when events were last read. An unread event may be from that time.
     earlier_limit: i64,
     announced: BTreeMap<Announcement, usize>,
@@ -85,12 +78,10 @@ impl Period {
             terms,
             figures: Figures::default(),
             coverage: Coverage::default(),
-            may_be_unnamed: false,
-            open_entries: BTreeSet::new(),
-            plan_changes: 0,
-            outlasting_entries: BTreeSet::new(),
-            last_served_under: None,
+            is_used: false,
+            is_unnamed: false,
             plan_limits: BTreeSet::from([terms.limit]),
+            soft_limits: terms.soft.then_some(terms.limit).into_iter().collect(),
             earlier_limit: terms.limit,
             announced: BTreeMap::new(),
             reliefs: 0,
@@ -102,6 +93,11 @@ impl Period {
     pub fn set_terms(&mut self, terms: Terms) {
         self.terms = terms;
         self.plan_limits.insert(terms.limit);
+        self.soft_limits.extend(terms.soft.then_some(terms.limit));
+        if self.is_unnamed {
+            // A plain counter has no terms, so its usage is judged by the plan under which it gets its name.
+            self.coverage.not_included = self.coverage.not_included.max(self.figures.used - terms.limit);
+        }
     }
 
     pub fn highest_limit(&self) -> i64 {
@@ -126,17 +122,9 @@ impl Period {
         self.coverage.served[entry..].iter().map(|served| served.plan_limit).min()
     }
 
-    fn count_plan_changes(&mut self, changes: usize) {
-        self.plan_changes = if self.open_entries.is_empty() { 0 } else { self.plan_changes + changes };
-        if self.plan_changes > PLAN_CHANGES_KEPT {
-            self.outlasting_entries.extend(&self.open_entries);
-        }
-    }
-
     /// Returns the number of its entry. What a hard limit has admitted, which is `vouched` for, is never overage.
     fn serve(&mut self, amount: i64, vouched: bool) -> usize {
-        let has_changed = self.last_served_under.replace(self.terms.limit) != Some(self.terms.limit);
-        self.count_plan_changes(usize::from(has_changed));
+        (self.is_used, self.is_unnamed) = (true, false);
         if !vouched {
             self.accept_excess(amount, self.terms.limit);
         }
@@ -152,8 +140,7 @@ impl Period {
     /// Notes usage from before `accounts`, whose terms nobody has stored.
     pub fn charge_unnamed(&mut self, amount: i64) {
         self.figures.used += amount;
-        self.may_be_unnamed = true;
-        self.coverage.not_included += amount;
+        (self.is_used, self.is_unnamed) = (true, true);
         self.coverage.served.push(Served { plan_limit: i64::MAX, amount });
         self.coverage.served.push(Served { plan_limit: 0, amount: 0 });
     }
@@ -161,14 +148,11 @@ impl Period {
     /// Returns the entry to settle.
     pub fn reserve(&mut self, amount: i64, vouched: bool) -> usize {
         self.figures.reserved += amount;
-        let entry = self.serve(amount, vouched);
-        self.open_entries.insert(entry);
-        entry
+        self.serve(amount, vouched)
     }
 
     pub fn settle(&mut self, entry: usize, amount: i64) {
         let reserved = std::mem::replace(&mut self.coverage.served[entry].amount, amount);
-        self.open_entries.remove(&entry);
         self.figures.reserved -= reserved;
         self.figures.used += amount;
         // An excess takes the room that later requests were served from, perhaps under a lower plan.
@@ -176,6 +160,7 @@ impl Period {
     }
 
     pub fn grant(&mut self, amount: i64) {
+        (self.is_used, self.is_unnamed) = (true, false);
         let top_ups = self.figures.granted.max(0);
         self.figures.granted += amount;
         if amount > 0 {
@@ -188,14 +173,12 @@ impl Period {
     }
 
     pub fn correct(&mut self, used: i64) {
+        (self.is_used, self.is_unnamed) = (true, false);
         let added = used - self.figures.used;
         if added < 0 {
             self.figures.used = used;
             self.reliefs += 1;
         } else {
-            // It may put back usage that was included, put back overage, and add new usage.
-            self.count_plan_changes(3);
-            self.last_served_under = None;
             // Nobody knows when the added usage happened, so any plan of the period may have covered it.
             self.coverage.served.push(Served { plan_limit: self.highest_limit(), amount: added });
             self.figures.used = used;
@@ -209,6 +192,12 @@ impl Period {
         self.left_after_grant = row.left();
         if amount > 0 && row.left() > 0 {
             self.expect_new_warning();
+        }
+        // Whoever has just topped up needs no early warning of what is still reached.
+        for threshold in THRESHOLDS.into_iter().filter(|&threshold| amount > 0 && threshold < 100) {
+            if row.used * 100 >= threshold * ((row.limit - row.reserved).max(row.plan_limit) + row.granted) {
+                self.announced.entry(Announcement { threshold, denied: false }).or_default();
+            }
         }
     }
 
@@ -229,10 +218,8 @@ impl Period {
             format!("{row}, but at most {accepted} was not included")
         });
 
-        let entries = self.coverage.served.iter().enumerate();
-        let higher = entries
-            .filter(|(entry, served)| served.plan_limit > row.plan_limit || self.outlasting_entries.contains(entry));
-        let covered = row.plan_limit + higher.map(|(_, served)| served.amount).sum::<i64>();
+        let higher = self.coverage.served.iter().filter(|served| served.plan_limit > row.plan_limit);
+        let covered = row.plan_limit + higher.map(|served| served.amount).sum::<i64>();
         let debt = (-row.granted).max(0);
         let most = (covered.min(row.used + row.reserved) + debt).min(self.highest_limit()).max(row.plan_limit);
         findings.require(Sentence::NothingElseIsFree, row.limit <= most, || {
@@ -240,9 +227,12 @@ impl Period {
         });
     }
 
-    pub fn audit_plan(&self, row: &Row, findings: &mut Findings) {
+    pub fn audit_plan(&self, row: &Row, has_ended: bool, findings: &mut Findings) {
         let Terms { limit, soft } = self.terms;
-        let is_shown = row.plan_limit == limit && row.json["soft"].as_bool().is_none_or(|shown| shown == soft);
+        // An invoice says "soft" also for overage that an earlier soft plan has served.
+        let may_be_soft = has_ended && row.overage > 0 && !self.soft_limits.is_empty();
+        let is_kind_shown = row.json["soft"].as_bool().is_none_or(|shown| shown == soft || (shown && may_be_soft));
+        let is_shown = row.plan_limit == limit && is_kind_shown;
         findings.require(Sentence::PlanIsShown, is_shown, || {
             format!("{row}, soft {}, but the plan has {limit}, soft {soft}", row.json["soft"])
         });

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::calendar::{self, Date, NEVER};
+use crate::calendar::{self, Cycle, Date, NEVER};
 
 pub const THRESHOLDS: [i64; 2] = [80, 100];
 const IMAGES_A_DAY: i64 = 100;
@@ -24,7 +24,7 @@ impl Meter {
         }
     }
 
-    pub fn unit(self) -> &'static str {
+    fn unit(self) -> &'static str {
         match self {
             Self::Monthly => "tokens",
             Self::Daily => "images",
@@ -33,10 +33,10 @@ impl Meter {
     }
 
     /// The end of the period that contains `date`.
-    pub fn end(self, date: Date) -> Date {
+    pub fn end(self, cycle: Cycle, date: Date) -> Date {
         match self {
-            Self::Monthly => calendar::month_end(date),
-            Self::Daily => calendar::day_end(date),
+            Self::Monthly => cycle.month_end(date),
+            Self::Daily => cycle.day_end(date),
             Self::Credit => NEVER,
         }
     }
@@ -50,10 +50,12 @@ pub enum Plan {
     Metered,
     Team,
     Pro,
+    /// Exempt.
+    Partner,
 }
 
 impl Plan {
-    pub const ALL: [Self; 4] = [Self::Free, Self::Metered, Self::Team, Self::Pro];
+    const WITH_OVERRIDE: [Self; 4] = [Self::Metered, Self::Team, Self::Pro, Self::Partner];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -61,16 +63,18 @@ impl Plan {
             Self::Metered => "metered",
             Self::Team => "team",
             Self::Pro => "pro",
+            Self::Partner => "partner",
         }
     }
 
-    /// What its inline override sets.
-    fn terms(self) -> Option<Terms> {
+    /// Of its inline override.
+    fn effect(self) -> Option<Effect> {
         match self {
             Self::Free => None,
-            Self::Metered => Some(Terms { limit: 5000, soft: true }),
-            Self::Team => Some(Terms { limit: 10_000, soft: false }),
-            Self::Pro => Some(Terms { limit: 100_000, soft: false }),
+            Self::Metered => Some(Effect::Sets(Terms { limit: 5000, soft: true })),
+            Self::Team => Some(Effect::Sets(Terms { limit: 10_000, soft: false })),
+            Self::Pro => Some(Effect::Sets(Terms { limit: 100_000, soft: false })),
+            Self::Partner => Some(Effect::Exempts),
         }
     }
 }
@@ -82,29 +86,56 @@ pub struct Terms {
     pub soft: bool,
 }
 
-impl Terms {
-    fn as_override(self, name: &str) -> Value {
-        json!([{"name": name, "limit": self.limit, "soft": self.soft}])
+/// What a customer that is not exempt gets of one limit.
+#[derive(Clone, Copy)]
+pub struct Contract {
+    pub terms: Terms,
+    pub cycle: Cycle,
+}
+
+/// What an override does.
+#[derive(Clone, Copy, Debug)]
+pub enum Effect {
+    Exempts,
+    Sets(Terms),
+    SetsWithCycle(Terms, Cycle),
+}
+
+impl Effect {
+    /// An override with this effect on those whose `key` has `value`.
+    fn spec(self, key: &str, value: &str, limit_name: &str) -> Value {
+        let mut spec = json!({"match": [{"key": key, "exact": value}]});
+        match self {
+            Self::Exempts => spec["exempt"] = json!(true),
+            Self::Sets(terms) | Self::SetsWithCycle(terms, _) => {
+                spec["limits"] = json!([{"name": limit_name, "limit": terms.limit, "soft": terms.soft}]);
+            }
+        }
+        if let Self::SetsWithCycle(_, cycle) = self {
+            spec["limits"][0]["timeZone"] = json!(cycle.zone);
+            spec["limits"][0]["startsOn"] = json!(cycle.starts_on);
+        }
+        spec
     }
 }
 
-/// A `QuotaOverride` for one customer: a trial, a contract or a suspension.
+/// A `QuotaOverride` for one customer: a trial, a contract, a suspension or an exemption.
 #[derive(Clone, Copy, Debug)]
 pub struct Deal {
-    pub terms: Terms,
+    pub effect: Effect,
     /// Otherwise it applies only on the free plan.
     pub beats_plans: bool,
     pub expires: Date,
+    /// It stays so if the date is set back.
+    pub has_expired: bool,
 }
 
 impl Deal {
     pub fn spec(&self, org: &str, limit_name: &str) -> Value {
-        json!({
-            "match": [{"key": "org", "exact": org}],
-            "limits": self.terms.as_override(limit_name),
-            "priority": i32::from(self.beats_plans),
-            "expiresAt": (self.expires != NEVER).then(|| calendar::format(self.expires)),
-        })
+        let mut spec = self.effect.spec("org", org, limit_name);
+        spec["priority"] = json!(i32::from(self.beats_plans));
+        spec["expiresAt"] = json!((self.expires != NEVER).then(|| calendar::format(self.expires)));
+        spec
     }
 }
 
@@ -119,6 +150,10 @@ pub struct PriceList {
     /// The first is `Meter::Monthly`. No meter occurs twice.
     pub limits: Vec<Limit>,
     pub free: Terms,
+    /// The seller's own days and months.
+    pub cycle: Cycle,
+    /// The monthly limit has no unit, so requests can be `partial`.
+    pub counts_hits: bool,
     pub starting_credit: i64,
     pub keep_periods: u32,
     pub overdraft: bool,
@@ -138,40 +173,60 @@ impl PriceList {
         self.limits.iter().any(|limit| limit.name == name)
     }
 
-    /// The terms that a customer with this plan and deal has at `date`.
-    pub fn terms(&self, meter: Meter, plan: Plan, deal: Option<Deal>, date: Date) -> Terms {
-        match meter {
-            Meter::Monthly => {
-                let deal = deal.filter(|deal| date < deal.expires && (deal.beats_plans || plan == Plan::Free));
-                deal.map(|deal| deal.terms).or(plan.terms()).unwrap_or(self.free)
-            }
+    /// `None` stands for hits.
+    fn unit(&self, meter: Meter) -> Option<&'static str> {
+        (meter != Meter::Monthly || !self.counts_hits).then(|| meter.unit())
+    }
+
+    /// Writes an amount into the body of a request, as its hits or as a cost.
+    pub fn put_amount(&self, body: &mut Value, meter: Meter, amount: i64) {
+        match self.unit(meter) {
+            Some(unit) => body["costs"][unit] = json!(amount),
+            None => body["hits"] = json!(amount),
+        }
+    }
+
+    /// What a customer without any override gets.
+    pub fn standard(&self, meter: Meter) -> Contract {
+        let terms = match meter {
+            Meter::Monthly => self.free,
             Meter::Daily => Terms { limit: IMAGES_A_DAY, soft: false },
             Meter::Credit => Terms { limit: self.starting_credit, soft: false },
+        };
+        Contract { terms, cycle: self.cycle }
+    }
+
+    /// What a customer with this plan and deal has at `date`. `None` is the monthly limit of an exempt one.
+    pub fn contract(&self, meter: Meter, plan: Plan, deal: Option<Deal>, date: Date) -> Option<Contract> {
+        let applies =
+            |deal: &Deal| !deal.has_expired && date < deal.expires && (deal.beats_plans || plan == Plan::Free);
+        match deal.filter(applies).map(|deal| deal.effect).or(plan.effect()).filter(|_| meter == Meter::Monthly) {
+            None => Some(self.standard(meter)),
+            Some(Effect::Exempts) => None,
+            Some(Effect::Sets(terms)) => Some(Contract { terms, cycle: self.cycle }),
+            Some(Effect::SetsWithCycle(terms, cycle)) => Some(Contract { terms, cycle }),
         }
     }
 
     pub fn spec(&self) -> Value {
         let limit = |limit: &Limit| {
-            let terms = self.terms(limit.meter, Plan::Free, None, 0);
+            let terms = self.standard(limit.meter).terms;
             let (algorithm, period) = match limit.meter {
                 Meter::Monthly => ("CalendarWindow", Some("Month")),
                 Meter::Daily => ("CalendarWindow", Some("Day")),
                 Meter::Credit => ("Balance", None),
             };
             json!({
-                "name": limit.name, "algorithm": algorithm, "period": period, "unit": limit.meter.unit(),
-                "limit": terms.limit, "soft": terms.soft,
+                "name": limit.name, "algorithm": algorithm, "period": period, "unit": self.unit(limit.meter),
+                "limit": terms.limit, "soft": terms.soft, "timeZone": period.map(|_| self.cycle.zone),
             })
         };
-        let plan_override = |plan: Plan| {
-            let limits = plan.terms()?.as_override(self.monthly());
-            Some(json!({"match": [{"key": "plan", "exact": plan.name()}], "limits": limits}))
-        };
+        let plan_override = |plan: Plan| Some(plan.effect()?.spec("plan", plan.name(), self.monthly()));
         json!({
             "domain": "shop",
             "countBy": ["org"],
             "limits": self.limits.iter().map(limit).collect::<Value>(),
-            "overrides": Plan::ALL.into_iter().filter_map(plan_override).collect::<Value>(),
+            "overrides": Plan::WITH_OVERRIDE.into_iter().filter_map(plan_override).collect::<Value>(),
             "overdraft": if self.overdraft { "Allow" } else { "Deny" },
             "onExpiry": if self.refunds_expired { "Refund" } else { "Keep" },
             "accounts": {"thresholds": THRESHOLDS, "keepPeriods": self.keep_periods},

@@ -3,9 +3,12 @@
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use crate::calendar::{self, DAY, Date, HOUR, MINUTE};
+use crate::calendar::{self, Cycle, DAY, Date, HOUR, MINUTE};
 use crate::ledger::{ORGS, Org};
-use crate::price_list::{Limit, Meter, Plan, PriceList, Terms};
+use crate::price_list::{Effect, Limit, Meter, Plan, PriceList, Terms};
+
+/// With and without daylight saving time, on both sides of UTC.
+const ZONES: [&str; 5] = ["UTC", "Europe/Berlin", "America/New_York", "Asia/Kolkata", "Pacific/Auckland"];
 
 #[derive(Clone, Copy, Debug)]
 pub enum Amount {
@@ -22,8 +25,9 @@ pub enum Call {
     Reserve { ttl: i64 },
 }
 
-/// Where a request has a second descriptor of the same customer, with a user and no plan.
-#[derive(Clone, Copy, Debug)]
+/// Where a request has a second descriptor of the same customer, with a user. It has a plan only if hits are
+/// counted, because those are decided for each descriptor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UserDescriptor {
     Absent,
     First,
@@ -44,11 +48,14 @@ pub struct Usage {
     /// A check without any asks whether something is left, before the cost is known.
     pub costs: Vec<Cost>,
     pub user: UserDescriptor,
+    /// Asks for as much as is left. Only for hits without costs.
+    pub partial: bool,
 }
 
 impl Usage {
-    pub fn tokens(org: Org, call: Call, plan: Option<Plan>, amount: Amount) -> Self {
-        Self { org, call, plan, costs: vec![Cost { meter: Meter::Monthly, amount }], user: UserDescriptor::Absent }
+    pub fn monthly(org: Org, call: Call, plan: Option<Plan>, amount: Amount) -> Self {
+        let costs = vec![Cost { meter: Meter::Monthly, amount }];
+        Self { org, call, plan, costs, user: UserDescriptor::Absent, partial: false }
     }
 }
 
@@ -80,7 +87,7 @@ pub enum Step {
     Use(Usage),
     /// Settles the oldest reservation with this percentage of its costs.
     Settle(i64),
-    /// Reserves tokens, and cancels the reservation.
+    /// Reserves of the monthly limit, and cancels the reservation.
     ReserveAndCancel(Org, Amount),
     Adjust(Adjustment),
     /// Adjusts an account by mistake, and takes that back.
@@ -89,7 +96,7 @@ pub enum Step {
     RetryAdjustment,
     Offer {
         org: Org,
-        terms: Terms,
+        effect: Effect,
         beats_plans: bool,
         expiry: Expiry,
     },
@@ -104,9 +111,16 @@ pub enum Step {
     Restore,
     /// Reports while the date is an hour behind.
     ReportInThePast(Org),
+    /// Corrects a date that was behind by this many seconds.
+    CatchUp(i64),
+    /// Makes the date wrong by this many seconds, until `CorrectDate` or a wait for the end of a month.
+    FalsifyDate(i64),
+    CorrectDate,
     Wait(i64),
-    /// Waits until this many seconds before the end of the month.
+    /// Waits until this many seconds before the end of the seller's month.
     WaitForMonthEnd(i64),
+    /// Waits until this many seconds before the customer's monthly period ends.
+    WaitForBillingDay(Org, i64),
     Export {
         months_ago: i64,
         only_monthly: bool,
@@ -118,6 +132,8 @@ pub enum Step {
 pub enum Past {
     Nothing,
     CountedWithoutAccounts,
+    /// The month of that usage has ended when the policy gets `accounts`.
+    CountedLastMonthWithoutAccounts,
     RanAtOldLevel,
 }
 
@@ -134,12 +150,15 @@ impl Script {
         let mut author = Author {
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             meters: Vec::new(),
+            allows_second_hit: false,
+            counts_hits: false,
             plans: [Plan::Free; 2],
             steps: Vec::new(),
         };
         let price_list = author.price_list();
         let past = match author.random.random_range(0..8) {
             0 | 1 if price_list.limit(Meter::Credit).is_none() => Past::CountedWithoutAccounts,
+            3 if price_list.limit(Meter::Credit).is_none() => Past::CountedLastMonthWithoutAccounts,
             2 => Past::RanAtOldLevel,
             _ => Past::Nothing,
         };
@@ -155,6 +174,9 @@ struct Author {
     random: Xoshiro256PlusPlus,
     /// Those of the price list.
     meters: Vec<Meter>,
+    counts_hits: bool,
+    /// With an overdraft, it is not documented whether the first descriptor's hits can deny those of the second.
+    allows_second_hit: bool,
     /// What each of `ORGS` has subscribed to.
     plans: [Plan; 2],
     steps: Vec<Step>,
@@ -176,12 +198,17 @@ impl Author {
                 self.meters.push(meter);
             }
         }
+        let overdraft = self.one_in(8);
+        (self.counts_hits, self.allows_second_hit) = (self.one_in(4), !overdraft);
+        let zone = if self.one_in(3) { self.pick(&ZONES) } else { Cycle::UTC.zone };
         PriceList {
+            cycle: Cycle { zone, starts_on: 1 },
+            counts_hits: self.counts_hits,
             limits: self.meters.iter().map(|&meter| Limit { meter, name: meter.name().to_owned() }).collect(),
             free: Terms { limit: 1000, soft: self.one_in(4) },
             starting_credit: self.pick(&[0, 2000, 2000]),
             keep_periods: self.pick(&[1, 2, 3, 13]),
-            overdraft: self.one_in(8),
+            overdraft,
             refunds_expired: self.one_in(4),
         }
     }
@@ -229,6 +256,8 @@ impl Author {
         if self.one_in(5) {
             self.plans[customer] =
                 self.pick(&[Plan::Free, Plan::Free, Plan::Metered, Plan::Team, Plan::Pro, Plan::Pro]);
+        } else if self.one_in(60) {
+            self.plans[customer] = Plan::Partner;
         }
         let (org, plan) = (ORGS[customer], self.plans[customer]);
         let step = match self.random.random_range(0..100) {
@@ -243,10 +272,28 @@ impl Author {
             75..78 => Step::Withdraw(org),
             78..79 => Step::EditFreePlan(Terms { limit: self.pick(&[10, 1000, 1000, 50_000]), soft: self.one_in(4) }),
             79..80 => return self.take_turns(org),
-            80..92 => Step::Wait(self.pick(&[3 * MINUTE, 3 * MINUTE, 20 * MINUTE, HOUR, 20 * HOUR, 2 * DAY])),
+            80..81 => return self.leap(),
+            81..82 => Step::WaitForBillingDay(org, self.pick(&[HOUR, 45, -10, -10])),
+            82..92 => Step::Wait(self.pick(&[3 * MINUTE, 3 * MINUTE, 20 * MINUTE, HOUR, 20 * HOUR, 2 * DAY])),
             _ => self.operation(org),
         };
         self.steps.push(step);
+    }
+
+    fn leap(&mut self) {
+        if self.one_in(3) {
+            let seconds = self.pick(&[3 * HOUR, 3 * DAY, 25 * DAY]);
+            return self.steps.push(Step::CatchUp(seconds));
+        }
+        let seconds = self.pick(&[-25 * DAY, -3 * DAY, 3 * DAY, 25 * DAY]);
+        self.steps.push(Step::FalsifyDate(seconds));
+        for _ in 0..self.pick(&[0, 1, 3]) {
+            self.something();
+        }
+        if self.one_in(3) {
+            self.export(1);
+        }
+        self.steps.push(Step::CorrectDate);
     }
 
     fn operation(&mut self, org: Org) -> Step {
@@ -276,24 +323,32 @@ impl Author {
     fn usage(&mut self, org: Org, plan: Plan) -> Usage {
         let reserve = Call::Reserve { ttl: self.pick(&[10 * MINUTE, 5 * HOUR, DAY]) };
         let call = self.pick(&[Call::Check, Call::Check, Call::Check, Call::Report, Call::Report, reserve]);
-        let omits_plan = if call == Call::Report { self.one_in(2) } else { plan == Plan::Free && self.one_in(4) };
+        let omits_plan = match plan {
+            Plan::Partner => false,
+            _ if call == Call::Report => self.one_in(2),
+            _ => plan == Plan::Free && self.one_in(4),
+        };
+        let plan = (!omits_plan).then_some(plan);
+        let partial = self.counts_hits && call != Call::Report && self.one_in(2);
         let mut costs = Vec::new();
         for meter in self.meters.clone() {
-            if self.one_in(4) != (meter == Meter::Monthly) {
+            let is_monthly = meter == Meter::Monthly;
+            if (is_monthly && self.counts_hits) || (!partial && self.one_in(4) != is_monthly) {
                 costs.push(Cost { meter, amount: self.amount() });
             }
         }
-        if call == Call::Check && self.one_in(10) {
+        if call == Call::Check && !self.counts_hits && self.one_in(10) {
             costs.clear();
         } else if costs.is_empty() {
             costs.push(Cost { meter: self.meter(), amount: self.amount() });
         }
-        let user = match self.random.random_range(0..24) {
+        let user = match self.random.random_range(0..if partial { 6 } else { 24 }) {
+            _ if self.counts_hits && (call == reserve || !self.allows_second_hit) => UserDescriptor::Absent,
             0 => UserDescriptor::First,
             1 => UserDescriptor::Last,
             _ => UserDescriptor::Absent,
         };
-        Usage { org, call, plan: (!omits_plan).then_some(plan), costs, user }
+        Usage { org, call, plan, costs, user, partial }
     }
 
     fn adjustment(&mut self, org: Org, plan: Plan) -> Adjustment {
@@ -307,12 +362,20 @@ impl Author {
     fn offer(&mut self, org: Org) -> Step {
         let terms = Terms { limit: self.pick(&[0, 500, 20_000, 100_000, 100_000, 200_000]), soft: self.one_in(5) };
         let expiries = [Expiry::Never, Expiry::MonthEnd, Expiry::After(15 * MINUTE), Expiry::After(14 * DAY)];
-        Step::Offer { org, terms, beats_plans: !self.one_in(4), expiry: self.pick(&expiries) }
+        let effect = match self.random.random_range(0..8) {
+            0 => Effect::Exempts,
+            1..4 => {
+                let cycle = Cycle { zone: self.pick(&ZONES), starts_on: self.pick(&[1, 1, 2, 10, 31]) };
+                Effect::SetsWithCycle(terms, cycle)
+            }
+            _ => Effect::Sets(terms),
+        };
+        Step::Offer { org, effect, beats_plans: !self.one_in(4), expiry: self.pick(&expiries) }
     }
 
     /// Some servers of the seller still have the customer's old plan.
     fn take_turns(&mut self, org: Org) {
-        let check = |plan, amount| Step::Use(Usage::tokens(org, Call::Check, Some(plan), amount));
+        let check = |plan, amount| Step::Use(Usage::monthly(org, Call::Check, Some(plan), amount));
         self.steps.push(check(Plan::Free, Amount::PercentOfPlan(85)));
         for _ in 0..3 {
             self.steps.extend([check(Plan::Pro, Amount::Units(1)), check(Plan::Free, Amount::Units(1))]);

@@ -30,11 +30,13 @@ pub enum Sentence {
     OldFormulasHold,
     TopUpIsUsable,
     RefundUndoesCharge,
+    BillingDayIsKept,
     CutOffIsAnnounced,
     ThresholdIsAnnounced,
     EventIsTrue,
     EventIsNotRepeated,
     BilledOnce,
+    ExemptIsFree,
     SenderLearnsOutcome,
     CompleteIsWhole,
     CompleteNeverChanges,
@@ -56,11 +58,12 @@ impl Sentence {
             | Self::ShownIsEnforced
             | Self::OldFormulasHold
             | Self::TopUpIsUsable
-            | Self::RefundUndoesCharge => Class::Terms,
+            | Self::RefundUndoesCharge
+            | Self::BillingDayIsKept => Class::Terms,
             Self::CutOffIsAnnounced | Self::ThresholdIsAnnounced | Self::EventIsTrue | Self::EventIsNotRepeated => {
                 Class::Events
             }
-            Self::BilledOnce | Self::SenderLearnsOutcome => Class::Counting,
+            Self::BilledOnce | Self::ExemptIsFree | Self::SenderLearnsOutcome => Class::Counting,
             Self::CompleteIsWhole | Self::CompleteNeverChanges | Self::QuietMonthIsComplete | Self::CsvAgrees => {
                 Class::Statements
             }
@@ -72,7 +75,7 @@ impl Sentence {
 
     /// Whether the ledger and the accounts differ from then on, so that later findings would mean nothing.
     pub fn ends_the_audit(self) -> bool {
-        matches!(self, Self::BilledOnce | Self::RequestsAreAnswered)
+        matches!(self, Self::BillingDayIsKept | Self::BilledOnce | Self::RequestsAreAnswered)
     }
 }
 
@@ -88,11 +91,13 @@ impl fmt::Display for Sentence {
             Self::OldFormulasHold => "A program for 0.4.0 computes the right remainder and overage from a row.",
             Self::TopUpIsUsable => "A top-up adds its full amount to what is left.",
             Self::RefundUndoesCharge => "A charge and its refund change nothing.",
+            Self::BillingDayIsKept => "A period ends on the billing day, and only a wrong date moves its end.",
             Self::CutOffIsAnnounced => "Whoever is cut off has had an event since their last top-up or upgrade.",
             Self::ThresholdIsAnnounced => "A threshold that was reached has been announced.",
             Self::EventIsTrue => "An event announces only what has happened.",
             Self::EventIsNotRepeated => "A threshold is announced again only after an adjustment or a new plan.",
             Self::BilledOnce => "What was served, reserved or granted is on the account, once.",
+            Self::ExemptIsFree => "An exempt customer is admitted, and no limit takes its request.",
             Self::SenderLearnsOutcome => "The sender learns if a request was a repeat, or was recorded nowhere.",
             Self::CompleteIsWhole => "A statement that calls itself complete is final, and has all that was served.",
             Self::CompleteNeverChanges => "A statement that calls itself complete never changes.",

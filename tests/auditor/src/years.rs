@@ -1,10 +1,13 @@
 //! Runs the years, and reports a failure as a short story.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::io::{self, Write as _};
 use std::num::NonZero;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
+use std::time::Instant;
 
 use crate::api::{LEVEL, OLD_LEVEL};
 use crate::script::{Past, Script};
@@ -13,6 +16,8 @@ use crate::year::{Audit, Stop, audit};
 
 /// Bounds the time that shortening a story takes.
 const REPLAYS_MAX: usize = 300;
+/// A long run prints its progress after this many years.
+const PROGRESS_EVERY: u64 = 200;
 
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
@@ -65,23 +70,51 @@ fn failure(seed: u64, level: u32) -> Option<String> {
     Some(text)
 }
 
+/// Bypasses the test runner, which shows what a test prints only at its end.
+fn print_now(line: &str) {
+    writeln!(io::stderr(), "{line}").unwrap();
+}
+
+/// Audits the years on all cores. Returns the seeds that have a finding, by its sentence.
+fn failing_seeds(first: u64, years: u64) -> BTreeMap<Sentence, BTreeSet<u64>> {
+    let (started, ended, start) = (AtomicU64::new(0), AtomicU64::new(0), Instant::now());
+    let failing = Mutex::new(BTreeMap::<_, BTreeSet<_>>::new());
+    let work = || {
+        let years_before = std::iter::repeat_with(|| started.fetch_add(1, Ordering::Relaxed));
+        for seed in years_before.take_while(|&before| before < years).map(|before| first + before) {
+            let findings = audit(&Script::new(seed), LEVEL, Stop::AtFirstFinding).findings;
+            if let Some(finding) = findings.0.first() {
+                failing.lock().unwrap().entry(finding.sentence).or_default().insert(seed);
+                print_now(&format!("auditor: seed {seed}: {:?}: {}", finding.sentence, finding.evidence));
+            }
+            let ended = ended.fetch_add(1, Ordering::Relaxed) + 1;
+            if ended % PROGRESS_EVERY == 0 {
+                let failed: usize = failing.lock().unwrap().values().map(BTreeSet::len).sum();
+                let seconds = start.elapsed().as_secs();
+                print_now(&format!("auditor: {ended} of {years} years in {seconds} s, {failed} with a finding"));
+            }
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, NonZero::get) {
+            scope.spawn(work);
+        }
+    });
+    failing.into_inner().unwrap()
+}
+
 #[test]
 fn customers_have_nothing_to_dispute() {
-    let first = setting("FIRST", 0);
-    let end = first + setting("YEARS", 100);
-    let next = AtomicU64::new(first);
-    let work = || {
-        let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-        let failure = seeds.take_while(|&seed| seed < end).find_map(|seed| failure(seed, LEVEL));
-        next.store(end, Ordering::Relaxed);
-        failure
-    };
-    let failures: Vec<_> = thread::scope(|scope| {
-        let cores = thread::available_parallelism().map_or(1, NonZero::get);
-        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().filter_map(|thread| thread.join().unwrap()).collect()
-    });
-    assert!(failures.is_empty(), "\n{}", failures.join("\n"));
+    let failing = failing_seeds(setting("FIRST", 0), setting("YEARS", 100));
+    let mut text = String::new();
+    for (sentence, seeds) in &failing {
+        writeln!(text, "{sentence:?} fails in the years with the seeds {seeds:?}.").unwrap();
+        // Shortening a story takes as long as many years.
+        for &seed in seeds.iter().take(setting("STORIES", 1).try_into().unwrap()) {
+            writeln!(text, "{}", failure(seed, LEVEL).as_deref().unwrap_or("Its finding did not recur.")).unwrap();
+        }
+    }
+    assert!(failing.is_empty(), "\n{text}");
 }
 
 /// The old level counts as version 0.4.0 did, so this shows that the audit can fail.
@@ -110,7 +143,7 @@ fn old_level_has_every_class_of_fault() {
 }
 
 #[test]
-fn failure_is_told_with_its_seed_in_a_few_lines() {
+fn failure_is_printed_with_its_seed_in_a_few_lines() {
     let (seed, text) = (0..10).find_map(|seed| Some((seed, failure(seed, OLD_LEVEL)?))).unwrap();
     assert!(text.contains(&format!("FIRST={seed} YEARS=1")) && text.contains("This is not true: "), "{text}");
     assert!(text.lines().count() <= 15, "{text}");

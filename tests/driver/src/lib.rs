@@ -60,7 +60,8 @@ pub struct Backup(Vec<u8>);
 impl Response {
     /// The body, which must be JSON.
     pub fn json(&self) -> serde_json::Value {
-        serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("the body is not JSON ({error}): {self:?}"))
+        // Unlike `from_str`, this is not generic, so it runs the library's optimized code.
+        self.body.parse().unwrap_or_else(|error| panic!("the body is not JSON ({error}): {self:?}"))
     }
 
     fn of(response: &http::Response<Bytes>) -> Self {

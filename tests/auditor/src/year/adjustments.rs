@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::Year;
 use crate::calendar::DAY;
-use crate::ledger::{PeriodKey, Receipt};
+use crate::ledger::{PageNumber, Receipt};
 use crate::script::{Adjustment, Change};
 use crate::sentences::Sentence;
 
@@ -17,70 +17,71 @@ enum Field {
 
 impl Year {
     pub(super) fn adjust(&mut self, adjustment: Adjustment) {
-        let (key, field) = self.prepare(adjustment);
-        self.send_adjustment(adjustment, &key, field);
+        let (page, field) = self.prepare(adjustment);
+        self.send_adjustment(adjustment, page, field);
     }
 
     pub(super) fn adjust_and_undo(&mut self, adjustment: Adjustment) {
         let adjustment = Adjustment { plan: None, ..adjustment };
-        let (key, field) = self.prepare(adjustment);
-        let row = self.shown_row(&key);
-        let before = self.ledger.period(&key).clone();
+        let (page, field) = self.prepare(adjustment);
+        let row = self.shown_row(page);
+        let before = self.ledger.period(page).clone();
         let undoing = match field {
             Field::Grant(amount) => Field::Grant(-amount),
             Field::Used(_) => Field::Used(before.figures.used),
         };
-        self.send_adjustment(adjustment, &key, field);
-        self.send_adjustment(adjustment, &key, undoing);
+        self.send_adjustment(adjustment, page, field);
+        self.send_adjustment(adjustment, page, undoing);
         // The ledger forgets both, so that it also notices an effect that shows only under a later plan.
-        self.ledger.period(&key).coverage = before.coverage;
-        self.audit_unchanged(&key, row.as_ref());
+        self.ledger.period(page).coverage = before.coverage;
+        self.audit_unchanged(page, row.as_ref());
     }
 
-    fn prepare(&self, adjustment: Adjustment) -> (PeriodKey, Field) {
-        let Adjustment { org, meter, change, .. } = adjustment;
-        let limit = self.ledger.price_list.limit(meter).unwrap();
-        let key = self.ledger.open_key(org, limit);
-        let field = match change {
-            Change::TopUp(amount) => Field::Grant(self.resolve(amount, org, limit)),
-            Change::Chargeback(amount) => Field::Grant(-self.resolve(amount, org, limit)),
-            Change::Correction(percent) => Field::Used(self.ledger.periods[&key].figures.used * percent / 100),
+    fn prepare(&self, adjustment: Adjustment) -> (PageNumber, Field) {
+        let page = self.ledger.open_page(adjustment.org, adjustment.meter);
+        let field = match adjustment.change {
+            Change::TopUp(amount) => Field::Grant(self.resolve(amount, page)),
+            Change::Chargeback(amount) => Field::Grant(-self.resolve(amount, page)),
+            Change::Correction(percent) => Field::Used(self.ledger.pages[page].period.figures.used * percent / 100),
         };
-        (key, field)
+        (page, field)
     }
 
-    fn send_adjustment(&mut self, adjustment: Adjustment, key: &PeriodKey, field: Field) {
+    fn send_adjustment(&mut self, adjustment: Adjustment, page: PageNumber, field: Field) {
         let org = adjustment.org;
-        let before = self.shown_row(key);
-        let mut body = json!({"id": self.new_id(), "client": {"org": org}, "name": key.name});
-        if let Some(plan) = self.plan_to_name(org, adjustment.plan) {
+        let before = self.shown_row(page);
+        let mut body = json!({"id": self.new_id(), "client": {"org": org}, "name": self.ledger.pages[page].key.name});
+        let plan = self.plan_to_name(org, adjustment.plan);
+        if let Some(plan) = plan {
             body["client"]["plan"] = json!(plan.name());
             self.ledger.set_plan(org, plan);
+            self.adopt_plans_of_exempt();
         }
+        self.ledger.expect_estimate(org, plan);
         let (name, amount) = match field {
             Field::Grant(amount) => {
-                self.ledger.period(key).grant(amount);
+                self.ledger.period(page).grant(amount);
                 ("grant", amount)
             }
             Field::Used(used) => {
-                self.ledger.period(key).correct(used);
+                self.ledger.period(page).correct(used);
                 ("used", used)
             }
         };
         body[name] = json!(amount);
-        self.note(&format!("adjust {} of {} with {name}: {amount}", key.name, body["client"]));
+        self.note(&format!("adjust {} of {} with {name}: {amount}", body["name"], body["client"]));
         self.api.adjust(&body);
         self.ledger.adjustments.push(Receipt { body, sent: self.ledger.now });
         self.audit_accounts(false);
 
-        let (Field::Grant(amount), Some(after)) = (field, self.shown_row(key)) else { return };
-        self.ledger.period(key).see_grant(amount, &after);
-        // After a chargeback, a top-up first pays that back.
-        let comparable = before.filter(|before| before.plan_limit == after.plan_limit && before.granted >= 0);
-        if let Some(before) = comparable.filter(|_| amount > 0) {
-            self.findings.require(Sentence::TopUpIsUsable, after.left() == before.left() + amount, || {
-                format!("before, {before}; afterwards, {after}")
-            });
+        let (Field::Grant(amount), Some(after)) = (field, self.shown_row(page)) else { return };
+        self.ledger.period(page).see_grant(amount, &after);
+        if let Some(before) = before.filter(|before| amount > 0 && before.plan_limit == after.plan_limit) {
+            // A top-up first pays back what a former plan has absorbed of a chargeback.
+            let absorbed = (-before.granted).min(before.limit - before.plan_limit).max(0);
+            let is_usable = (amount - absorbed..=amount).contains(&(after.left() - before.left()));
+            self.findings
+                .require(Sentence::TopUpIsUsable, is_usable, || format!("before, {before}; afterwards, {after}"));
         }
     }
 

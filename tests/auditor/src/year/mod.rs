@@ -1,6 +1,7 @@
 //! Plays a script against a node, keeps the ledger, and audits after every step.
 
 mod adjustments;
+mod dates;
 mod operations;
 mod statements;
 mod usage;
@@ -12,16 +13,14 @@ use serde_json::Value;
 
 use crate::api::{Api, OLD_LEVEL, Row, Span};
 use crate::calendar::{self, Date, NEVER};
-use crate::ledger::{Ledger, Org, PeriodKey};
+use crate::ledger::{Ledger, ORGS, Page, PageNumber, PeriodKey};
 use crate::period::Figures;
-use crate::price_list::Limit;
+use crate::price_list::{Meter, PriceList};
 use crate::script::{Amount, Past, Script, Step};
 use crate::sentences::{Findings, Sentence};
 use operations::SavedState;
 
 const COUNTERS_MAX: u64 = 100_000;
-/// No step starts within this many seconds before a period ends or something expires.
-const MARGIN: i64 = 30;
 
 /// When an audit stops before the end of its script.
 #[derive(Clone, Copy)]
@@ -48,7 +47,10 @@ pub fn audit(script: &Script, level: u32, stop: Stop) -> Audit {
         shown: Vec::new(),
         saved: None,
         lost_by_restores: BTreeSet::new(),
-        quiet_from: 0,
+        quiet_from: script.price_list.cycle.month_start(script.start, 0),
+        date_error: None,
+        leaped_to: 0,
+        has_billing_days: false,
         invoices: BTreeMap::new(),
         ids: 0,
         findings: Findings::default(),
@@ -79,6 +81,12 @@ struct Year {
     lost_by_restores: BTreeSet<PeriodKey>,
     /// Nothing was lost in the months that start at or after this date.
     quiet_from: Date,
+    /// By how many seconds the cluster's date is wrong.
+    date_error: Option<i64>,
+    /// The date after the latest leap.
+    leaped_to: Date,
+    /// A deal has had a calendar of its own.
+    has_billing_days: bool,
     /// The rows of each span when its statement first called itself complete.
     invoices: BTreeMap<Span, Vec<Value>>,
     /// How many idempotency keys were used.
@@ -105,7 +113,7 @@ impl Year {
             Step::AdjustAndUndo(adjustment) => self.adjust_and_undo(adjustment),
             Step::RetryReport => self.retry_report(),
             Step::RetryAdjustment => self.retry_adjustment(),
-            Step::Offer { org, terms, beats_plans, expiry } => self.offer(org, terms, beats_plans, expiry),
+            Step::Offer { org, effect, beats_plans, expiry } => self.offer(org, effect, beats_plans, expiry),
             Step::Withdraw(org) => self.withdraw(org),
             Step::EditFreePlan(terms) => self.edit_free_plan(terms),
             Step::Rename(meter) => self.rename(meter),
@@ -116,7 +124,11 @@ impl Year {
             Step::Restore => self.restore(),
             Step::ReportInThePast(org) => self.report_in_the_past(org),
             Step::Wait(seconds) => self.wait_until(self.ledger.now + seconds),
-            Step::WaitForMonthEnd(early) => self.wait_until(calendar::month_end(self.ledger.now) - early),
+            Step::CatchUp(seconds) => self.catch_up(seconds),
+            Step::FalsifyDate(seconds) => self.falsify_date(seconds),
+            Step::CorrectDate => self.correct_date(),
+            Step::WaitForMonthEnd(early) => self.wait_for_month_end(early),
+            Step::WaitForBillingDay(org, early) => self.wait_for_billing_day(org, early),
             Step::Export { months_ago, only_monthly } => self.export(months_ago, only_monthly),
         }
     }
@@ -130,46 +142,26 @@ impl Year {
         format!("id-{}", self.ids)
     }
 
-    /// Waits until `date`, or a little longer if the ledger could not tell on which side of a boundary that is.
-    fn wait_until(&mut self, date: Date) {
-        let now = self.api.date();
-        let mut date = date.max(now);
-        while let Some(clear) = self.boundary_passed(date) {
-            date = clear;
-        }
-        if date == now {
-            self.ledger.now = now;
-            return;
-        }
-        self.api.wait_until(date);
-        self.ledger.pass(date);
-        self.audit_accounts(false);
+    /// Says that the statements up to the present periods may lack something.
+    fn disturb_month(&mut self) {
+        let last_seconds = self.ledger.open_pages().filter(|page| page.key.end != NEVER).map(|page| page.key.end - 1);
+        let last = last_seconds.fold(self.ledger.latest, i64::max);
+        self.quiet_from = self.quiet_from.max(self.ledger.price_list.cycle.month_end(last));
     }
 
-    /// When a boundary that is near `date` will have passed.
-    fn boundary_passed(&self, date: Date) -> Option<Date> {
-        let deals = self.ledger.customers.values().filter_map(|customer| customer.deal);
-        let expiries = deals.map(|deal| deal.expires).filter(|&expiry| expiry != NEVER);
-        let instants = expiries.chain([calendar::day_end(date - MARGIN)]).map(|instant| instant - MARGIN..instant + 5);
-        // An expired reservation can be settled for another minute.
-        let reservations =
-            self.ledger.reservations.iter().map(|held| held.expires - MARGIN..held.expires + 60 + MARGIN);
-        instants.chain(reservations).find(|unclear| unclear.contains(&date)).map(|unclear| unclear.end)
-    }
-
-    fn shown_row(&self, key: &PeriodKey) -> Option<Row> {
-        self.shown.iter().find(|row| key.names(row)).cloned()
+    fn shown_row(&self, page: PageNumber) -> Option<Row> {
+        let key = &self.ledger.pages[page].key;
+        self.shown.iter().find(|row| key.is_of(&row.org, &row.name)).cloned()
     }
 
     /// At least 1.
-    fn resolve(&self, amount: Amount, org: Org, limit: &Limit) -> i64 {
-        let key = self.ledger.open_key(org, limit);
-        let period = &self.ledger.periods[&key];
+    fn resolve(&self, amount: Amount, page: PageNumber) -> i64 {
+        let period = &self.ledger.pages[page].period;
         let units = match amount {
             Amount::Units(units) => units,
             Amount::PercentOfPlan(percent) => period.terms.limit * percent / 100,
             Amount::Left(more) => {
-                let row = self.shown_row(&key).filter(|row| row.plan_limit == period.terms.limit);
+                let row = self.shown_row(page).filter(|row| row.plan_limit == period.terms.limit);
                 row.map_or(period.left_by_plan(), |row| row.left()) + more
             }
         };
@@ -183,9 +175,27 @@ impl Year {
     }
 
     fn audit_shown(&mut self, after_denial: bool) {
+        for row in &self.shown {
+            if let Some(page) = self.ledger.find_open(&row.org, &row.name) {
+                self.ledger.see_end(page, row, &mut self.findings);
+            }
+        }
+        self.adopt_plans_of_exempt();
         self.audit_open_rows();
         if !self.findings.has(Sentence::BilledOnce) {
             self.audit_events(after_denial);
+        }
+    }
+
+    /// An exempt customer has no plan in force. A period that it has used keeps its last one; any other may show any.
+    fn adopt_plans_of_exempt(&mut self) {
+        for org in ORGS {
+            let page = self.ledger.open_page(org, Meter::Monthly);
+            let period = &self.ledger.pages[page].period;
+            if (!period.is_used || period.is_unnamed) && self.ledger.is_exempt(org, self.ledger.plan(org)) {
+                let terms = self.shown_row(page).map_or(self.ledger.price_list.free, |row| row.terms());
+                self.ledger.period(page).set_terms(terms);
+            }
         }
     }
 
@@ -196,21 +206,22 @@ impl Year {
             findings.require(Sentence::RetiredIsMarked, row.retired != is_live, || {
                 format!("{row}, retired {}", row.retired)
             });
-            let period = ledger.periods.get(&PeriodKey::of(row)).filter(|_| row.end > ledger.now);
-            let noted = period.map(|period| period.figures);
+            let period = ledger.find_open(&row.org, &row.name).map(|page| ledger.period(page));
+            let noted = period.as_ref().map(|period| period.figures);
             let is_right = Figures::of(row) == noted.unwrap_or_default() && (noted.is_some() || !is_live);
             findings.require(Sentence::BilledOnce, is_right, || {
                 format!("{row} until {}, but the ledger has {noted:?}", row.json["end"])
             });
             if let Some(period) = period.filter(|_| is_right) {
+                period.is_unnamed = false;
                 period.audit_row(row, findings);
-                period.audit_plan(row, findings);
+                period.audit_plan(row, false, findings);
             }
         }
-        for (key, period) in ledger.periods.iter().filter(|(key, _)| key.end > ledger.now) {
+        for Page { key, period, .. } in ledger.open_pages() {
             let is_live = ledger.price_list.has(&key.name);
             let is_spent = key.end == NEVER && !is_live && period.left_by_plan() == 0;
-            let may_lack_row = period.figures.are_zero() || period.may_be_unnamed || is_spent;
+            let may_lack_row = period.figures.are_zero() || period.is_unnamed || is_spent;
             let sentence = if is_live { Sentence::BilledOnce } else { Sentence::RetiredMoneyStays };
             findings.require(sentence, may_lack_row || shown.iter().any(|row| key.names(row)), || {
                 format!("{} of {} is not listed, but the ledger has {:?}", key.name, key.org, period.figures)
@@ -225,33 +236,30 @@ impl Year {
             }
             let denied = if event.denied { ", denied" } else { "" };
             self.note(&format!("  event: {} of {} at {} %{denied}", event.row.name, event.row.org, event.threshold));
-            match self.ledger.periods.get_mut(&PeriodKey::of(&event.row)) {
-                Some(period) => period.audit_event(&event, after_denial, &mut self.findings),
+            match self.ledger.find_announced(&event.row) {
+                Some(page) => self.ledger.period(page).audit_event(&event, after_denial, &mut self.findings),
                 None => {
                     self.findings.require(Sentence::EventIsTrue, false, || format!("no such period: {}", event.row));
                 }
             }
         }
-        for period in self.ledger.periods.values_mut() {
-            period.mark_events_read();
+        for page in &mut self.ledger.pages {
+            page.period.mark_events_read();
         }
     }
 
     fn begin(&mut self, past: Past) {
-        let price_list = self.ledger.price_list.clone();
-        let names: Vec<_> = price_list.limits.iter().map(|limit| limit.name.as_str()).collect();
+        let PriceList { ref limits, free, cycle, counts_hits, starting_credit, .. } = self.ledger.price_list;
+        let PriceList { keep_periods, overdraft, refunds_expired, .. } = self.ledger.price_list;
+        let names = limits.iter().map(|limit| limit.name.as_str()).collect::<Vec<_>>().join(", ");
         self.note(&format!(
-            "the policy has {}; free: {:?}, starting credit {}, keepPeriods {}, overdraft {}, refund on expiry {}",
-            names.join(", "),
-            price_list.free,
-            price_list.starting_credit,
-            price_list.keep_periods,
-            price_list.overdraft,
-            price_list.refunds_expired,
+            "the policy has {names} in {}, hits {counts_hits}; free: {free:?}, starting credit {starting_credit}, \
+             keepPeriods {keep_periods}, overdraft {overdraft}, refund on expiry {refunds_expired}",
+            cycle.zone
         ));
         match past {
             Past::Nothing => drop(self.put_policy()),
-            Past::CountedWithoutAccounts => self.count_without_accounts(),
+            Past::CountedWithoutAccounts | Past::CountedLastMonthWithoutAccounts => self.count_without_accounts(past),
             Past::RanAtOldLevel => self.run_at_old_level(),
         }
     }

@@ -1,14 +1,14 @@
-//! What the seller and the operators do: deals, edits of the policy, deletions, upgrades, restores and wrong clocks.
+//! What the seller and the operators do: deals, edits of the policy, deletions, upgrades and restores.
 
 use quorate_driver::Backup;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Year;
 use crate::api::{self, ACCOUNTS, OLD_LEVEL, POLICY};
 use crate::calendar::{self, DAY, HOUR, NEVER};
-use crate::ledger::{Ledger, ORGS, Org, Renaming};
-use crate::price_list::{Deal, Limit, Meter, Plan, Terms};
-use crate::script::{Amount, Call, Expiry, Usage};
+use crate::ledger::{Ledger, ORGS, Org, Page, PeriodKey, Renaming};
+use crate::price_list::{Deal, Effect, Limit, Meter, Plan, Terms};
+use crate::script::{Amount, Call, Expiry, Past, Usage};
 use crate::sentences::Sentence;
 
 /// A backup, and the ledger at that moment.
@@ -35,28 +35,37 @@ impl Year {
         self.audit_accounts(false);
     }
 
-    /// Says that the statements up to the present month may lack something.
-    fn disturb_month(&mut self) {
-        self.quiet_from = calendar::month_end(self.api.date());
+    /// The body of a request for this much of the monthly limit, without a plan.
+    fn monthly_request(&self, org: Org, amount: i64) -> Value {
+        let mut fields = json!({});
+        self.ledger.price_list.put_amount(&mut fields, Meter::Monthly, amount);
+        api::request(&[&format!("org={org}")], fields)
     }
 
-    pub(super) fn count_without_accounts(&mut self) {
+    pub(super) fn count_without_accounts(&mut self, past: Past) {
         let mut spec = self.ledger.price_list.spec();
         spec["accounts"].take();
         self.api.put_policy("plans", &spec);
-        for (org, tokens) in ORGS.into_iter().zip([1000, 300]) {
-            self.note(&format!("{org} uses {tokens} tokens while the policy has no accounts"));
-            self.api.post("/v1/check", &api::request(&[&format!("org={org}")], json!({"costs": {"tokens": tokens}})));
-            let key = self.monthly_key(org);
-            self.ledger.period(&key).charge_unnamed(tokens);
+        for (org, amount) in ORGS.into_iter().zip([1000, 300]) {
+            self.note(&format!("{org} uses {amount} while the policy has no accounts"));
+            self.api.post("/v1/check", &self.monthly_request(org, amount));
+            let page = self.ledger.open_page(org, Meter::Monthly);
+            self.ledger.period(page).charge_unnamed(amount);
+        }
+        self.disturb_month();
+        if past == Past::CountedLastMonthWithoutAccounts {
+            self.api.wait_until(self.quiet_from + 2 * DAY + HOUR / 4);
+            self.ledger.pass(self.api.date());
         }
         self.note("turn on accounts");
         self.put_policy();
-        self.disturb_month();
+        if past == Past::CountedLastMonthWithoutAccounts {
+            self.export(1, false);
+        }
     }
 
     pub(super) fn run_at_old_level(&mut self) {
-        let report = |org, plan, amount| Usage::tokens(org, Call::Report, Some(plan), amount);
+        let report = |org, plan, amount| Usage::monthly(org, Call::Report, Some(plan), amount);
         let customers = || ORGS.into_iter().zip([Plan::Pro, Plan::Free]);
         self.put_policy();
         for (org, plan) in customers() {
@@ -68,24 +77,29 @@ impl Year {
         self.note("upgrade");
         self.api.driver.upgrade();
         // The old level keeps the id of a report for only a minute.
+        self.retry_report();
         self.ledger.reports.clear();
         self.disturb_month();
-        self.audit_accounts(false);
         // An account from the old level learns its plan from the next request.
         for (org, plan) in customers() {
             self.send_usage(&report(org, plan, Amount::Units(1)));
         }
     }
 
-    pub(super) fn offer(&mut self, org: Org, terms: Terms, beats_plans: bool, expiry: Expiry) {
+    pub(super) fn offer(&mut self, org: Org, effect: Effect, beats_plans: bool, expiry: Expiry) {
         let expires = match expiry {
             Expiry::Never => NEVER,
             Expiry::After(seconds) => self.ledger.now + seconds,
-            Expiry::MonthEnd => calendar::month_end(self.ledger.now),
+            Expiry::MonthEnd => self.ledger.price_list.cycle.month_end(self.ledger.now),
         };
+        // Only a later expiry brings an expired override back, and the date may have been set back.
+        if self.ledger.customers[org].deal.is_some_and(|deal| deal.has_expired && expires <= deal.expires) {
+            self.withdraw(org);
+        }
         let until = if expires == NEVER { String::new() } else { format!(", until {}", calendar::format(expires)) };
-        self.note(&format!("override for {org}: {terms:?}, priority {}{until}", i32::from(beats_plans)));
-        self.ledger.customer(org).deal = Some(Deal { terms, beats_plans, expires });
+        self.note(&format!("override for {org}: {effect:?}, priority {}{until}", i32::from(beats_plans)));
+        self.ledger.customer(org).deal = Some(Deal { effect, beats_plans, expires, has_expired: false });
+        self.has_billing_days |= matches!(effect, Effect::SetsWithCycle(..));
         self.put_deal(org);
         self.follow_and_audit();
     }
@@ -119,6 +133,11 @@ impl Year {
     }
 
     fn give_name(&mut self, limit: Limit) {
+        // The ledger cannot follow a retired period that outlasts `keepUseFor`, as a wrong date can make it do.
+        let is_long = |page: &Page| page.key.end != NEVER && page.key.end > self.ledger.now + 34 * DAY;
+        if self.date_error.is_some() || self.ledger.open_pages().any(is_long) {
+            return;
+        }
         let slot = self.ledger.price_list.limits.iter_mut().find(|slot| slot.meter == limit.meter).unwrap();
         let line = format!("rename {} to {}", slot.name, limit.name);
         let former = std::mem::replace(slot, limit);
@@ -128,8 +147,8 @@ impl Year {
         let warns = warnings.iter().any(|warning| warning.contains(&former.name) && warning.contains("account"));
         self.findings.require(Sentence::EditWarns, warns || !has_accounts, || format!("the warnings: {warnings:?}"));
         if former.meter == Meter::Monthly {
+            self.ledger.know_plans_until(self.ledger.now + 30 * DAY);
             for org in ORGS {
-                self.ledger.customer(org).plan_stored = None;
                 self.put_deal(org);
             }
         }
@@ -138,12 +157,12 @@ impl Year {
     }
 
     pub(super) fn prune(&mut self) {
-        self.note("delete the policy, report 5 tokens, and apply the policy again");
+        self.note("delete the policy, report 5, and apply the policy again");
         let warnings = api::warnings(&self.api.delete(POLICY));
         let has_accounts = self.shown.iter().any(|row| self.ledger.price_list.has(&row.name));
         self.findings.require(Sentence::EditWarns, !warnings.is_empty() || !has_accounts, || "no warning".to_owned());
 
-        let response = self.api.post("/v1/report", &api::request(&["org=acme"], json!({"costs": {"tokens": 5}})));
+        let response = self.api.post("/v1/report", &self.monthly_request(ORGS[0], 5));
         self.findings.require(Sentence::SenderLearnsOutcome, response["recorded"] == false, || {
             format!("the report gets {response}")
         });
@@ -157,34 +176,39 @@ impl Year {
     }
 
     pub(super) fn delete_customer(&mut self, org: Org) {
-        let is_unnamed = self.ledger.periods[&self.monthly_key(org)].may_be_unnamed;
+        let is_unnamed = self.ledger.open_pages().any(|page| page.key.org == org && page.period.is_unnamed);
         if is_unnamed || !self.ledger.reservations.is_empty() {
             return;
         }
         self.note(&format!("delete {org}"));
         self.api.delete(&format!("{ACCOUNTS}?key.org={org}"));
-        self.ledger.delete_customer(org);
         self.disturb_month();
+        self.ledger.delete_customer(org);
         self.audit_accounts(false);
     }
 
     pub(super) fn back_up(&mut self) {
         // A restored cluster has the newest level.
-        if self.level != OLD_LEVEL {
+        if self.level != OLD_LEVEL && self.date_error.is_none() {
             self.note("back up");
             self.saved = Some(SavedState { backup: self.api.driver.backup(), ledger: self.ledger.clone() });
         }
     }
 
     pub(super) fn restore(&mut self) {
-        let Some(SavedState { backup, mut ledger }) = self.saved.clone() else { return };
+        let Some(SavedState { backup, mut ledger }) = self.saved.clone().filter(|_| self.date_error.is_none()) else {
+            return;
+        };
         self.note("restore the backup");
         self.api.driver.restore(&backup);
         self.disturb_month();
-        for (key, period) in &self.ledger.periods {
-            let restored = ledger.periods.get(key).map(|period| period.figures).unwrap_or_default();
-            if period.figures != restored && !period.figures.are_zero() {
-                self.lost_by_restores.insert(key.clone());
+        let month_end = ledger.price_list.cycle.month_end(self.api.date());
+        for Page { key, period, .. } in self.ledger.billed() {
+            let restored = ledger.billed().find(|restored| restored.key == *key);
+            if restored.is_none_or(|restored| restored.period.figures != period.figures) {
+                // The restored cluster may not know the billing day of a period that its backup lacks.
+                let end = if restored.is_some() { key.end } else { key.end.min(month_end) };
+                self.lost_by_restores.insert(PeriodKey { end, ..key.clone() });
             }
         }
         // The reservations of a backup stay charged, and have all ended a day later.
@@ -192,22 +216,9 @@ impl Year {
         while !ledger.reservations.is_empty() {
             ledger.settle(0, 100);
         }
+        ledger.skip_to(self.api.date());
         self.ledger = ledger;
-        self.ledger.pass(self.api.date());
+        self.disturb_month();
         self.wait_until(self.api.date() + pause);
-    }
-
-    pub(super) fn report_in_the_past(&mut self, org: Org) {
-        let now = self.ledger.now;
-        let mut deals = self.ledger.customers.values().filter_map(|customer| customer.deal);
-        // Either terms would be right for a deal that has expired by one of the two dates only.
-        if self.level == OLD_LEVEL || deals.any(|deal| (now - 2 * HOUR..now + HOUR).contains(&deal.expires)) {
-            return;
-        }
-        self.note("the date goes back by an hour");
-        self.api.set_date(now - HOUR);
-        self.send_usage(&Usage::tokens(org, Call::Report, None, Amount::Units(7)));
-        self.api.set_date(self.api.date() + HOUR);
-        self.note("the date is right again");
     }
 }

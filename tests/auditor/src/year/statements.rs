@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::Year;
 use crate::api::{ACCOUNTS, Row, Span, Statement};
-use crate::calendar::{self, DAY};
-use crate::ledger::PeriodKey;
+use crate::calendar::{self, DAY, HOUR};
+use crate::ledger::{Page, PeriodKey, Stage};
 use crate::period::Figures;
 use crate::price_list::Meter;
 use crate::sentences::Sentence;
@@ -16,7 +16,8 @@ const CSV_COLUMNS: [&str; 10] =
 impl Year {
     pub(super) fn export(&mut self, months_ago: i64, only_monthly: bool) {
         let name = only_monthly.then(|| self.ledger.price_list.monthly().to_owned());
-        let span = Span { name, ..Span::month(calendar::month_start(self.ledger.now, -months_ago)) };
+        let cycle = self.ledger.price_list.cycle;
+        let span = Span { name, ..Span::month(cycle, cycle.month_start(self.ledger.now, -months_ago)) };
         let statement = self.api.statement(&span);
         let verdict = if statement.complete { "complete".to_owned() } else { reasons(&statement) };
         self.note(&format!("export {}: {} rows, {verdict}", span.query(), statement.rows.len()));
@@ -40,9 +41,13 @@ impl Year {
     fn audit_verdict(&mut self, span: &Span, statement: &Statement) {
         let now = self.ledger.now;
         let has_days = span.name.is_none() && self.ledger.price_list.limit(Meter::Daily).is_some();
-        let is_kept = !has_days && span.after >= self.quiet_from && now < span.by + 27 * DAY;
-        let mut held = self.ledger.reservations.iter().flat_map(|reservation| &reservation.held);
-        let is_open = now < span.by || held.any(|held| held.period.end <= span.by);
+        // With billing days, a lost period can end on any day of the following month.
+        let quiet_from = self.quiet_from + if self.has_billing_days { 32 * DAY } else { 0 };
+        let is_kept = !has_days && span.after >= quiet_from && self.keeps_months_after(span);
+        let mut held = self.ledger.reservations.iter().flat_map(|reservation| &reservation.made_in);
+        // After a leap, a seller accepts to wait for all reservations from that time.
+        let may_wait = now < self.leaped_to + DAY + HOUR && !self.ledger.reservations.is_empty();
+        let is_open = may_wait || now < span.by || held.any(|&page| self.ledger.pages[page].key.end <= span.by);
         let is_fair = (is_open || statement.pending.is_empty()) && (!is_kept || statement.lost.is_empty());
         let has_reasons = !statement.pending.is_empty() || !statement.lost.is_empty();
         self.findings.require(Sentence::QuietMonthIsComplete, is_fair && statement.complete != has_reasons, || {
@@ -50,27 +55,42 @@ impl Year {
         });
     }
 
+    /// Whether the accounts surely keep all monthly periods that have ended since `span` began.
+    fn keeps_months_after(&self, span: &Span) -> bool {
+        let latest = self.ledger.latest;
+        let is_since = |page: &&Page| page.stage == Stage::Ended && page.key.end > span.after;
+        let ended = self.ledger.pages.iter().filter(is_since).filter(|page| page.meter == Meter::Monthly);
+        let kept = self.ledger.price_list.keep_periods as usize;
+        let is_kept = |page: &Page| {
+            let alike = ended.clone().filter(|other| other.key.org == page.key.org && other.key.name == page.key.name);
+            alike.count() <= kept && (kept > 1 || latest < page.key.end + 27 * DAY)
+        };
+        latest < span.by + 27 * DAY && ended.clone().all(is_kept)
+    }
+
     fn audit_ended_row(&mut self, row: &Row, complete: bool) {
-        let period = self.ledger.periods.get(&PeriodKey::of(row));
-        let noted = period.map(|period| period.figures).unwrap_or_default();
+        let page = self.ledger.find(row).map(|page| &self.ledger.pages[page]);
+        let noted = page.map(|page| page.period.figures).unwrap_or_default();
         let is_right = Figures::of(row) == noted;
         self.findings.require(Sentence::BilledOnce, is_right, || {
             format!("{row} until {}, but the ledger has {noted:?}", row.json["end"])
         });
-        if let Some(period) = period.filter(|_| is_right) {
+        if let Some(Page { period, last_seen_terms, .. }) = page.filter(|_| is_right) {
             period.audit_row(row, &mut self.findings);
-            // A restored cluster has missed the expiries between its backup and the end of the period.
-            if complete || self.saved.is_none() {
-                period.audit_plan(row, &mut self.findings);
+            // An expiry does not reach a period that has ended by the time at which the cluster runs again.
+            let is_last_seen = last_seen_terms.is_some_and(|terms| terms.limit == row.plan_limit);
+            // After a step back of the date, the ledger has two unused periods with one end.
+            if !is_last_seen && (complete || period.is_used) {
+                period.audit_plan(row, true, &mut self.findings);
             }
         }
     }
 
     fn audit_whole(&mut self, span: &Span, rows: &[Row]) {
-        let is_final = span.by <= self.ledger.now && rows.iter().all(|row| row.is_final);
+        let is_final = span.by <= self.ledger.latest && rows.iter().all(|row| row.is_final);
         self.findings.require(Sentence::CompleteIsWhole, is_final, || "it can still change".to_owned());
 
-        let noted = self.ledger.periods.iter().filter(|(_, period)| !period.figures.are_zero()).map(|(key, _)| key);
+        let noted = self.ledger.billed().map(|page| &page.key);
         let unlisted = noted.filter(|key| !rows.iter().any(|row| key.names(row)));
         let mut missing = unlisted.chain(&self.ledger.deleted).chain(&self.lost_by_restores);
         if let Some(PeriodKey { org, name, end }) = missing.find(|key| span.selects(&key.name, key.end)) {
@@ -97,7 +117,7 @@ impl Year {
     fn audit_unchanging(&mut self, span: Span, statement: &Statement) {
         // `retired` is about the limit today, not about the period.
         let without_retired = |row: &Row| {
-            let mut json = row.json.clone();
+            let mut json = Value::clone(&row.json);
             json.as_object_mut().unwrap().remove("retired");
             json
         };
@@ -118,7 +138,7 @@ impl Year {
     fn audit_csv(&mut self, span: &Span, rows: &[Row]) {
         let csv = self.api.get(&format!("{ACCOUNTS}?{}&format=csv", span.query()));
         let line = |row: &Row| {
-            let cells = CSV_COLUMNS.map(|column| row.json[column].to_string().replace('"', ""));
+            let cells = CSV_COLUMNS.map(|column| row.json[column].to_string().replace('"', "").replace("null", ""));
             format!("{},{}", row.org, cells.join(","))
         };
         let mut expected: Vec<_> = rows.iter().map(line).collect();

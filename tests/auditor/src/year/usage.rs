@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::Year;
 use crate::api::{self, Row};
-use crate::calendar::{HOUR, MINUTE};
-use crate::ledger::{Held, Org, PeriodKey, Receipt, Reservation};
+use crate::calendar::{DAY, HOUR, MINUTE};
+use crate::ledger::{Held, Org, PageNumber, Receipt, Reservation};
 use crate::price_list::{Limit, Meter, Plan};
 use crate::script::{Amount, Call, Usage, UserDescriptor};
 use crate::sentences::Sentence;
@@ -13,140 +13,177 @@ use crate::sentences::Sentence;
 /// What a request asks of one limit.
 struct Demand {
     meter: Meter,
-    period: PeriodKey,
-    /// 0 if it has no cost in the limit's unit.
-    cost: i64,
+    page: PageNumber,
+    /// What the request names. 0 if it has no cost in the limit's unit.
+    amount: i64,
+    /// How many of its descriptors are charged with that.
+    times: i64,
+}
+
+impl Demand {
+    /// What the request has cost, by its response.
+    fn charged(&self, response: &Value) -> i64 {
+        let granted = response["granted"].as_i64().unwrap_or(self.amount).min(self.amount);
+        if response["admitted"] == true { granted * self.times } else { 0 }
+    }
 }
 
 impl Year {
     pub(super) fn send_usage(&mut self, usage: &Usage) {
         let Usage { org, call, .. } = *usage;
-        let monthly = self.monthly_key(org);
         let former_plan = self.ledger.plan(org);
-        let before = self.ledger.period(&monthly).clone();
-        let plan = if call == Call::Report { self.plan_to_name(org, usage.plan) } else { usage.plan };
-        self.ledger.set_plan(org, plan.unwrap_or(if call == Call::Report { former_plan } else { Plan::Free }));
+        let mut named = if call == Call::Report { self.plan_to_name(org, usage.plan) } else { usage.plan };
+        let plan = named.unwrap_or(if call == Call::Report { former_plan } else { Plan::Free });
+        let mut usage = usage.clone();
+        let is_exempt = self.ledger.is_exempt(org, plan);
+        if is_exempt != self.ledger.is_exempt(org, Plan::Free) {
+            // Each descriptor must name the keys that decide an exemption.
+            (named, usage.user) = (Some(plan), UserDescriptor::Absent);
+        }
+        if is_exempt {
+            usage.user = UserDescriptor::Absent;
+            return self.send_exempt(&usage, named);
+        }
+        let monthly = self.ledger.open_page(org, Meter::Monthly);
+        let highest_limit = self.ledger.period(monthly).highest_limit();
+        self.ledger.set_plan(org, plan);
 
-        let demands = self.demands(usage);
-        let response = self.post_usage(usage, plan, &demands);
+        if call == Call::Report {
+            self.ledger.expect_estimate(org, named);
+        }
+        let demands = self.demands(&usage);
+        let (body, response) = self.post_usage(&usage, named, &demands);
         let admitted = response["admitted"] == true;
         if admitted {
-            let period = self.ledger.period(&monthly);
-            if demands[0].cost > 0 && period.terms.limit > before.highest_limit() && period.left_by_plan() > 0 {
+            let period = self.ledger.period(monthly);
+            if demands[0].amount > 0 && period.terms.limit > highest_limit && period.left_by_plan() > 0 {
                 period.expect_new_warning();
             }
-            self.note_served(usage, &demands, &response);
+            self.note_served(call, &demands, &response);
+        }
+        if call == Call::Report {
+            self.ledger.reports.push(Receipt { body, sent: self.ledger.now });
         }
 
-        self.shown = self.api.open_rows("");
-        if !admitted && self.ledger.period(&monthly).terms == before.terms {
-            self.accept_stored_plan(org, former_plan);
+        self.audit_accounts(!admitted);
+        if admitted && demands[0].amount > 0 {
+            // An idle account is deleted a month after its last period at the earliest.
+            self.ledger.customer(org).plan_known_until = Some(self.ledger.pages[monthly].key.end + 27 * DAY);
+        } else if plan != former_plan && self.shown_row(monthly).is_none() {
+            self.ledger.customer(org).plan_known_until = None;
         }
-        self.audit_shown(!admitted);
         if !self.findings.has(Sentence::BilledOnce) {
-            self.audit_decision(call, &demands, &response);
+            self.audit_decision(&usage, &demands, &response);
         }
     }
 
-    pub(super) fn monthly_key(&self, org: Org) -> PeriodKey {
-        self.ledger.open_key(org, &self.ledger.price_list.limits[0])
+    fn send_exempt(&mut self, usage: &Usage, plan: Option<Plan>) {
+        let (_, response) = self.post_usage(usage, plan, &self.demands(usage));
+        let is_free = response["admitted"] == true && response["limits"].as_array().is_none_or(Vec::is_empty);
+        self.findings.require(Sentence::ExemptIsFree, is_free, || format!("the request gets {response}"));
+        let is_named =
+            response["reason"] == "exempt" || (plan.is_none() && response["reason"] == "exempt_without_keys");
+        let says_so = usage.call != Call::Report || (response["recorded"] == false && is_named);
+        self.findings.require(Sentence::SenderLearnsOutcome, says_so, || format!("an exempt report gets {response}"));
+        self.audit_accounts(false);
     }
 
     /// A report or an adjustment can omit the plan only if the customer has an account to take it from.
     pub(super) fn plan_to_name(&self, org: Org, plan: Option<Plan>) -> Option<Plan> {
-        plan.or((!self.ledger.may_omit_plan(org)).then(|| self.ledger.plan(org)))
-    }
-
-    /// A denial that leaves the terms unchanged need not be stored, so the account may still have the former plan.
-    fn accept_stored_plan(&mut self, org: Org, former: Plan) {
-        let Some(row) = self.shown_row(&self.monthly_key(org)).filter(|row| row.json["keys"].is_object()) else {
-            return;
-        };
-        if row.json["keys"]["plan"].as_str().unwrap_or(Plan::Free.name()) == former.name() {
-            self.ledger.set_plan(org, former);
-        }
+        let customer = &self.ledger.customers[org];
+        plan.or(customer.plan_known_until.is_none().then_some(customer.plan))
     }
 
     /// One for each limit, in their order.
     fn demands(&self, usage: &Usage) -> Vec<Demand> {
-        let demand = |limit: &Limit| {
-            let cost = usage.costs.iter().find(|cost| cost.meter == limit.meter);
-            Demand {
-                meter: limit.meter,
-                period: self.ledger.open_key(usage.org, limit),
-                cost: cost.map_or(0, |cost| self.resolve(cost.amount, usage.org, limit)),
-            }
+        let has_two_hits = self.ledger.price_list.counts_hits && usage.user != UserDescriptor::Absent;
+        let demand = |&Limit { meter, .. }: &Limit| {
+            let page = self.ledger.open_page(usage.org, meter);
+            let cost = usage.costs.iter().find(|cost| cost.meter == meter);
+            let amount = cost.map_or(0, |cost| self.resolve(cost.amount, page));
+            Demand { meter, page, amount, times: if has_two_hits && meter == Meter::Monthly { 2 } else { 1 } }
         };
         self.ledger.price_list.limits.iter().map(demand).collect()
     }
 
-    fn post_usage(&mut self, usage: &Usage, plan: Option<Plan>, demands: &[Demand]) -> Value {
+    /// Returns the body and the response.
+    fn post_usage(&mut self, usage: &Usage, plan: Option<Plan>, demands: &[Demand]) -> (Value, Value) {
         let org = usage.org;
         let main = plan.map_or(format!("org={org}"), |plan| format!("org={org},plan={}", plan.name()));
-        let user = format!("org={org},user=ann");
+        let user = if demands[0].times > 1 { format!("{main},user=ann") } else { format!("org={org},user=ann") };
         let descriptors = match usage.user {
             UserDescriptor::Absent => vec![main.as_str()],
             UserDescriptor::First => vec![user.as_str(), main.as_str()],
             UserDescriptor::Last => vec![main.as_str(), user.as_str()],
         };
-        let costs = demands.iter().filter(|demand| demand.cost > 0).map(|demand| (demand.meter.unit(), demand.cost));
-        let mut body = api::request(&descriptors, json!({"costs": costs.collect::<Value>()}));
-        if usage.costs.is_empty() {
-            body["costs"] = json!({"tokens": 0});
-            body["hits"] = json!(0);
+        let mut fields = if usage.costs.is_empty() { json!({"costs": {"tokens": 0}, "hits": 0}) } else { json!({}) };
+        for demand in demands.iter().filter(|demand| demand.amount > 0) {
+            self.ledger.price_list.put_amount(&mut fields, demand.meter, demand.amount);
+        }
+        if usage.partial {
+            fields["partial"] = json!(true);
         }
         let (path, verb) = match usage.call {
-            Call::Check => ("/v1/check", "check".to_owned()),
+            Call::Check => ("/v1/check", "check"),
             Call::Report => {
-                body["id"] = json!(self.new_id());
-                self.ledger.reports.push(Receipt { body: body.clone(), sent: self.ledger.now });
-                ("/v1/report", "report".to_owned())
+                fields["id"] = json!(self.new_id());
+                ("/v1/report", "report")
             }
             Call::Reserve { ttl } => {
-                body["ttl"] = json!(format!("{ttl}s"));
-                ("/v1/holds", format!("reserve for {} min", ttl / MINUTE))
+                fields["ttl"] = json!(format!("{ttl}s"));
+                ("/v1/holds", "reserve")
             }
         };
-        self.note(&format!("{verb} {} with [{}]", body["costs"], descriptors.join("] [")));
+        self.note(&format!("{verb} {fields} with [{}]", descriptors.join("] [")));
+        let body = api::request(&descriptors, fields);
         let response = self.api.post(path, &body);
         if response["admitted"] != true {
             self.note(&format!("  denied by {}", response["deniedBy"]["name"]));
+        } else if usage.partial {
+            self.note(&format!("  granted {}", response["granted"]));
         }
-        response
+        (body, response)
     }
 
-    fn note_served(&mut self, usage: &Usage, demands: &[Demand], response: &Value) {
-        let is_strict = usage.call != Call::Report && !self.ledger.price_list.overdraft;
+    fn note_served(&mut self, call: Call, demands: &[Demand], response: &Value) {
+        let is_strict = call != Call::Report && (!self.ledger.price_list.overdraft || response["granted"].is_i64());
         let mut held = Vec::new();
-        for demand in demands.iter().filter(|demand| demand.cost > 0) {
-            let period = self.ledger.period(&demand.period);
+        for demand in demands.iter().filter(|demand| demand.amount > 0) {
+            let (period, amount) = (self.ledger.period(demand.page), demand.charged(response));
             let vouched = is_strict && !period.terms.soft;
-            if let Call::Reserve { .. } = usage.call {
-                let entry = period.reserve(demand.cost, vouched);
-                held.push(Held { meter: demand.meter, period: demand.period.clone(), entry, amount: demand.cost });
+            if let Call::Reserve { .. } = call {
+                held.push(Held { page: demand.page, entry: period.reserve(amount, vouched), amount });
             } else {
-                period.charge(demand.cost, vouched);
+                period.charge(amount, vouched);
             }
         }
-        let now = self.ledger.now;
-        if let Call::Reserve { ttl } = usage.call {
+        if let Call::Reserve { ttl } = call {
             let id = response["hold"]["id"].as_str().unwrap().to_owned();
-            self.ledger.reservations.push(Reservation { id, expires: now + ttl, held });
-        }
-        if demands[0].cost > 0 {
-            self.ledger.customer(usage.org).plan_stored = Some(now);
+            let made_in = demands.iter().map(|demand| demand.page).collect();
+            self.ledger.reservations.push(Reservation { id, expires: self.ledger.now + ttl, held, made_in });
         }
     }
 
-    fn audit_decision(&mut self, call: Call, demands: &[Demand], response: &Value) {
+    fn audit_decision(&mut self, usage: &Usage, demands: &[Demand], response: &Value) {
+        let Usage { org, call, partial, .. } = *usage;
         let admitted = response["admitted"] == true;
         let mut all_fit = true;
         for demand in demands {
-            let row = self.shown_row(&demand.period);
-            let period = &self.ledger.periods[&demand.period];
-            let needed = if self.ledger.price_list.overdraft { 1 } else { demand.cost.max(1) };
+            let row = self.shown_row(demand.page);
+            let period = &self.ledger.pages[demand.page].period;
+            let takes_any = partial || self.ledger.price_list.overdraft;
+            let needed = demand.times * if takes_any { 1 } else { demand.amount.max(1) };
             let left = row.as_ref().map_or(period.left_by_plan(), Row::left);
-            all_fit &= period.terms.soft || needed <= left + if admitted { demand.cost } else { 0 };
+            let left_before = left + demand.charged(response);
+            all_fit &= period.terms.soft || needed <= left_before;
+            if partial && admitted && demand.amount > 0 {
+                let fitting = if period.terms.soft { demand.amount } else { left_before / demand.times };
+                self.findings.require(
+                    Sentence::ShownIsEnforced,
+                    response["granted"] == fitting.min(demand.amount),
+                    || format!("{} is granted, although {left_before} was left", response["granted"]),
+                );
+            }
 
             let Some(row) = row else { continue };
             for state in response["limits"].as_array().unwrap().iter().filter(|state| state["name"] == row.name) {
@@ -156,7 +193,7 @@ impl Year {
             }
             if !admitted && !period.terms.soft {
                 period.audit_denial(&row, needed, &mut self.findings);
-            } else if admitted && demand.cost > 0 && !matches!(call, Call::Reserve { .. }) {
+            } else if admitted && demand.amount > 0 && !matches!(call, Call::Reserve { .. }) {
                 period.audit_thresholds(&row, &mut self.findings);
             }
         }
@@ -164,7 +201,7 @@ impl Year {
             let is_new = admitted && response["recorded"] != false && response["repeated"] != true;
             self.findings.require(Sentence::SenderLearnsOutcome, is_new, || format!("a new report gets {response}"));
         } else {
-            let rows = self.shown.iter().filter(|row| row.org == demands[0].period.org);
+            let rows = self.shown.iter().filter(|row| row.org == org);
             self.findings.require(Sentence::ShownIsEnforced, admitted == all_fit, || {
                 rows.map(Row::to_string).collect::<Vec<_>>().join("; ")
             });
@@ -174,33 +211,39 @@ impl Year {
     /// Settles the reservation with this index, if there is one.
     pub(super) fn settle(&mut self, index: usize, percent: i64) {
         let Some(reservation) = self.ledger.reservations.get(index) else { return };
-        let costs: Value =
-            reservation.held.iter().map(|held| (held.meter.unit(), held.amount * percent / 100)).collect();
+        let mut body = json!({});
+        for held in &reservation.held {
+            self.ledger.price_list.put_amount(
+                &mut body,
+                self.ledger.pages[held.page].meter,
+                held.amount * percent / 100,
+            );
+        }
         let path = format!("/v1/holds/{}/settle", reservation.id);
         let which = if index == 0 { "oldest" } else { "newest" };
-        self.note(&format!("settle the {which} reservation with {costs}"));
-        self.api.post(&path, &json!({"costs": costs}));
+        self.note(&format!("settle the {which} reservation with {body}"));
+        self.api.post(&path, &body);
         self.ledger.settle(index, percent);
         self.audit_accounts(false);
     }
 
     pub(super) fn reserve_and_cancel(&mut self, org: Org, amount: Amount) {
-        let key = self.monthly_key(org);
-        let before = self.shown_row(&key);
-        let coverage = self.ledger.period(&key).coverage.clone();
+        let page = self.ledger.open_page(org, Meter::Monthly);
+        let before = self.shown_row(page);
+        let coverage = self.ledger.period(page).coverage.clone();
         let index = self.ledger.reservations.len();
         let call = Call::Reserve { ttl: 10 * MINUTE };
-        self.send_usage(&Usage::tokens(org, call, Some(self.ledger.plan(org)), amount));
+        self.send_usage(&Usage::monthly(org, call, Some(self.ledger.plan(org)), amount));
         if self.ledger.reservations.len() > index {
             self.settle(index, 0);
-            self.ledger.period(&key).coverage = coverage;
-            self.audit_unchanged(&key, before.as_ref());
+            self.ledger.period(page).coverage = coverage;
+            self.audit_unchanged(page, before.as_ref());
         }
     }
 
     /// Compares the row of a period with the one from before a charge and its refund.
-    pub(super) fn audit_unchanged(&mut self, key: &PeriodKey, before: Option<&Row>) {
-        let (Some(before), Some(after)) = (before, self.shown_row(key)) else { return };
+    pub(super) fn audit_unchanged(&mut self, page: PageNumber, before: Option<&Row>) {
+        let (Some(before), Some(after)) = (before, self.shown_row(page)) else { return };
         let is_unchanged = before.left() == after.left() && before.overage == after.overage;
         // If the plan was shown wrongly before, the charge has only corrected that.
         self.findings.require(
@@ -215,7 +258,7 @@ impl Year {
         let now = self.ledger.now;
         self.ledger.reports.retain(|receipt| now - receipt.sent < 23 * HOUR);
         let Some(Receipt { body, sent }) = self.ledger.reports.first().cloned() else { return };
-        self.note(&format!("retry the report of {} from {} s ago", body["costs"], now - sent));
+        self.note(&format!("retry the report {} from {} s ago", body["id"], now - sent));
         let response = self.api.post("/v1/report", &body);
         self.audit_accounts(false);
         let says_so = response["repeated"] == true && response["recorded"] == true;
