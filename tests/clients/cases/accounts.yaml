@@ -160,6 +160,8 @@ cases:
 - name: a list of ended periods says why it is not complete
   except: *without_adjustments_and_lists
   steps:
+  # The policy lacks accounts only for a moment of this year.
+  - policy: *own
   - policy: {domain: $key, countBy: [client_id], limits: [{name: yearly, algorithm: CalendarWindow, limit: 100, period: Year}]}
   - check: {domain: $key}
   - policy: *own
