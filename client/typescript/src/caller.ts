@@ -44,7 +44,7 @@ export class Caller {
     const waitEnd = performance.now() + (call.waitMs ?? 0);
     let deadline = waitEnd + whole("timeoutMs", timeoutMs ?? this.#options.timeoutMs, 1, DAY_MS);
     let tried: Node[] = [];
-    let reason = "the timeout is too short";
+    let reason: string | undefined;
     let code: string | undefined;
     let mayHaveHappened = false;
     for (let pauseMs = PAUSE_MIN_MS; ; ) {
@@ -53,7 +53,7 @@ export class Caller {
       const now = performance.now();
       const leftMs = deadline - now;
       if (leftMs <= 0 || (mayHaveHappened && !call.isRepeatable))
-        throw new UnavailableError(reason, mayHaveHappened, code);
+        throw new UnavailableError(reason ?? "the timeout is too short", mayHaveHappened, code);
       const node = this.#nodes.next(tried);
       if (!node) {
         await this.#within(Math.min(pauseMs, leftMs), signal, () => () => false);
@@ -75,7 +75,10 @@ export class Caller {
       // A late abort counts as a failure, or impatient callers would never leave a frozen node.
       if (!signal?.aborted || performance.now() - now >= waitMs + PATIENCE_MIN_MS) this.#nodes.avoid(node);
       tried.push(node);
-      reason = `${node.name}: ${"failure" in outcome ? outcome.failure : `status ${outcome.status}: ${reasonOf(outcome)}`}`;
+      // An attempt that the deadline has ended before it was sent would hide why the earlier ones failed.
+      const isCutShort = "failure" in outcome && !outcome.mayHaveArrived && performance.now() >= deadline;
+      if (reason === undefined || !isCutShort)
+        reason = `${node.name}: ${"failure" in outcome ? outcome.failure : `status ${outcome.status}: ${reasonOf(outcome)}`}`;
       if ("status" in outcome || outcome.mayHaveArrived) {
         const next = "status" in outcome ? codeOf(outcome) : undefined;
         code = mayHaveHappened ? commonCode(code, next) : next;

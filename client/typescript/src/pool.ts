@@ -50,6 +50,7 @@ export class Pool {
   send(message: Message, done: Done): Cancel {
     const request = this.#pendingBytes < PENDING_BYTES_MAX ? this.#open(message) : undefined;
     let sentAt: number | undefined;
+    let timer: ReturnType<typeof setTimeout> | undefined;
     let isOver = false;
     const finish = (outcome?: Outcome) => {
       if (isOver) return;
@@ -65,7 +66,8 @@ export class Pool {
       sentAt = performance.now();
       request?.end(message.body());
     };
-    let timer = request ? undefined : setTimeout(fail, 0, "too many calls are waiting for it");
+    // Unlike a timer, this cannot come after the caller's timeout.
+    if (!request) queueMicrotask(() => fail("too many calls are waiting for it"));
 
     // A failure to connect over both IPv4 and IPv6 has only a code.
     request?.on("error", (error: NodeJS.ErrnoException) => fail(error.message || String(error.code)));
