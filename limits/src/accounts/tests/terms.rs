@@ -342,6 +342,31 @@ fn correction_that_is_undone_changes_nothing_wherever_a_reservation_lies() {
 }
 
 #[test]
+fn correction_upwards_leaves_later_charges_the_room_that_they_have_taken() {
+    for is_reserved in [false, true] {
+        let mut world = world(price_list(true));
+        assert!(world.admits(&free(300)));
+        world.correct(150).hold(1, &free(851));
+        if is_reserved {
+            world.switch_to("pro").correct(1151).settle_tokens(1, 851);
+        } else {
+            world.settle_tokens(1, 851);
+            world.switch_to("pro").correct(2002);
+        }
+        assert_eq!((world.switch_to("free").row().used, world.row().overage()), (2002, 1));
+    }
+}
+
+#[test]
+fn charge_between_a_correction_and_its_undoing_moves_the_overage_by_at_most_its_amount() {
+    for (first, between, overage) in [(free(5000), pro(1), 3999), (pro(5000), free(1), 0)] {
+        let mut world = world(price_list(true));
+        assert!(world.admits(&first) && world.correct(0).admits(&between));
+        assert_eq!(world.correct(5001).switch_to("free").row().overage(), overage);
+    }
+}
+
+#[test]
 fn ended_period_is_soft_if_its_overage_arose_under_a_soft_plan() {
     let mut policy = price_list(false);
     policy.overrides[0].limits[0].soft = true;

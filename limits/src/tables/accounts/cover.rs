@@ -55,6 +55,8 @@ impl Covered {
 struct Cut {
     covered: Covered,
     uncovered: u64,
+    /// The period's total before the correction.
+    total_before: u128,
 }
 
 impl Cut {
@@ -66,7 +68,15 @@ impl Cut {
         Self {
             covered: Covered { amount: self.covered.amount.saturating_add(gain), plan: after.plan },
             uncovered: self.uncovered.saturating_add(saturated(stint.cut).saturating_sub(gain)),
+            ..self
         }
+    }
+
+    /// By how much the period's total has grown since the correction, apart from what has undone it.
+    fn growth(self, stints: &Stints, total: u128) -> u64 {
+        let own = u128::from(self.covered.amount) + u128::from(self.uncovered);
+        let cut = stints.iter().fold(own, |sum, (stint, _)| sum.saturating_add(stint.cut));
+        saturated(total.saturating_add(cut).saturating_sub(self.total_before))
     }
 }
 
@@ -201,26 +211,36 @@ impl Cover {
 
     /// The same for a correction, which may be a mistake. So each stint remembers what it has lost.
     pub fn correct_downwards(&mut self, amount: u128, total: u128, open: PeriodCharges<'_>) {
-        let (mut stints, before) = (self.with_reservations(total, open), self.covered);
+        let (mut stints, before, total_before) = (self.with_reservations(total, open), self.covered, total);
         let (rest, total) = (self.lower(amount, total, open), total.saturating_sub(amount));
         for ((stint, _), lowered) in stints.iter_mut().zip(self.stints(total)) {
             *stint = Stint { cut: stint.total.saturating_sub(lowered.total), ..lowered };
         }
         self.set_stints(&stints, self.current_position, total);
         let covered = Covered { amount: before.amount - self.covered.amount, plan: before.plan };
-        self.cut = Cut { covered, uncovered: saturated(rest).saturating_sub(covered.amount) };
+        self.cut = Cut { covered, uncovered: saturated(rest).saturating_sub(covered.amount), total_before };
     }
 
     /// Prepares for a correction that adds this amount to the total. What undoes the latest one downwards returns to its place
-    /// among the open reservations, and the rest counts under this plan.
+    /// among the open reservations, and the rest counts under this plan. If the total has grown meanwhile, later charges may have
+    /// taken that place. They keep it, or the correction would make overage of what a plan has included.
     pub fn correct_upwards(&mut self, amount: u128, plan: u64, total: u128, open: PeriodCharges<'_>) {
         let mut stints = self.with_reservations(total, open);
         self.reduce_first(&mut stints, usize::MAX);
+        let growth = self.cut.growth(&stints, total);
+        if growth > 0 {
+            self.gather_cuts(&mut stints);
+        }
         let covered = self.cut.covered.amount.min(saturated(amount));
-        let uncovered = self.cut.uncovered.min(saturated(amount) - covered);
+        let uncovered = self.cut.uncovered.saturating_sub(growth).min(saturated(amount) - covered);
         self.cut.covered.amount -= covered;
         self.cut.uncovered -= uncovered;
-        self.covered = self.covered.with(Stint::settled(self.cut.covered.plan, covered.into()));
+        if growth == 0 {
+            self.covered = self.covered.with(Stint::settled(self.cut.covered.plan, covered.into()));
+        } else if covered > 0 {
+            let position = stints::place(&mut stints, plan.max(self.cut.covered.plan), self.covered);
+            stints[position].0.total = stints[position].0.total.saturating_add(covered.into());
+        }
         let mut rest = amount - u128::from(covered + uncovered);
         for (stint, _) in &mut stints {
             let restored = stint.cut.min(rest);
@@ -229,5 +249,15 @@ impl Cover {
         }
         let position = stints::place(&mut stints, plan, self.covered);
         self.set_stints(&stints, position, total.saturating_add(amount - rest));
+    }
+
+    /// Takes over the cuts of the listed stints, so that none returns to its place.
+    fn gather_cuts(&mut self, stints: &mut Stints) {
+        let mut covered = self.covered;
+        for (stint, _) in stints {
+            covered = covered.with(*stint);
+            self.cut = self.cut.with(*stint, covered);
+            stint.cut = 0;
+        }
     }
 }

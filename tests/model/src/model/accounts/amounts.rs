@@ -46,6 +46,8 @@ pub struct Amounts {
     /// What the latest correction downwards has taken from that cover and from the use beyond it, so that it can be undone.
     cut: Cover,
     cut_uncovered: u64,
+    /// The total that this correction has left, with what has undone it since.
+    total_after_cut: u64,
     stints: Vec<Stint>,
     has_had_many_stints: bool,
 }
@@ -168,11 +170,16 @@ impl Amounts {
         while self.stints.len() > least && self.stints[0].reserved.is_empty() {
             let oldest = self.stints.remove(0);
             self.cover = self.cover.after(oldest.plan, oldest.settled);
-            let uncut = Cover { covered: self.cover.covered + self.cut.covered, highest: self.cut.highest };
-            let Cover { covered, highest } = uncut.after(oldest.plan, oldest.cut);
-            self.cut = Cover { covered: covered - self.cover.covered, highest };
-            self.cut_uncovered += oldest.cut - (covered - uncut.covered);
+            self.take_over_cut(&oldest, self.cover);
         }
+    }
+
+    /// `cover` is that of everything up to the end of the stint.
+    fn take_over_cut(&mut self, stint: &Stint, cover: Cover) {
+        let uncut = Cover { covered: cover.covered + self.cut.covered, highest: self.cut.highest };
+        let Cover { covered, highest } = uncut.after(stint.plan, stint.cut);
+        self.cut = Cover { covered: covered - cover.covered, highest };
+        self.cut_uncovered += stint.cut - (covered - uncut.covered);
     }
 
     pub fn charge(&mut self, amount: u64) {
@@ -228,11 +235,21 @@ impl Amounts {
         let of_cover = amount - self.stints.iter().map(|stint| stint.cut).sum::<u64>();
         self.cut = Cover { covered: cover.covered - self.cover.covered, ..cover };
         self.cut_uncovered = of_cover.saturating_sub(self.cut.covered);
+        self.total_after_cut = self.total();
     }
 
-    /// First puts back what the latest correction downwards has taken, each amount in its place.
+    /// First puts back what the latest correction downwards has taken, each amount in its place unless the total has grown.
     fn correct_upwards(&mut self, amount: u64) {
         self.sum_up_stints(0);
+        let growth = self.total().saturating_sub(self.total_after_cut);
+        let rest = if growth == 0 { self.undo_in_place(amount) } else { self.undo_after_growth(amount, growth) };
+        self.stint_under(self.plan.limit).settled += rest;
+        self.used += amount;
+        self.total_after_cut += amount - rest;
+    }
+
+    /// Returns the part of the amount that undoes nothing.
+    fn undo_in_place(&mut self, amount: u64) -> u64 {
         let mut rest = amount;
         let mut restore = |cut: &mut u64| {
             let restored = rest.min(*cut);
@@ -244,8 +261,25 @@ impl Amounts {
         for stint in &mut self.stints {
             stint.settled += restore(&mut stint.cut);
         }
-        self.stint_under(self.plan.limit).settled += rest;
-        self.used += amount;
+        rest
+    }
+
+    /// The same if later charges may have taken the room. They keep it.
+    fn undo_after_growth(&mut self, amount: u64, growth: u64) -> u64 {
+        let mut cover = self.cover;
+        for stint in std::mem::take(&mut self.stints) {
+            cover = cover.after(stint.plan, stint.settled + stint.reserved.values().sum::<u64>());
+            self.take_over_cut(&stint, cover);
+            self.stints.push(Stint { cut: 0, ..stint });
+        }
+        let covered = self.cut.covered.min(amount);
+        let uncovered = self.cut_uncovered.saturating_sub(growth).min(amount - covered);
+        self.cut.covered -= covered;
+        self.cut_uncovered -= uncovered;
+        if covered > 0 {
+            self.stint_under(self.plan.limit.max(self.cut.highest)).settled += covered;
+        }
+        amount - covered - uncovered
     }
 
     /// Takes back what was charged last.
