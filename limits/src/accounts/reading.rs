@@ -6,7 +6,7 @@ use std::sync::Arc;
 pub use super::lookup::AccountPosition;
 use super::lookup::{distinct, ids_by_book, keys_of, visit};
 use super::statement::{Completeness, Pending, Statement};
-use super::trail::adjustments_of;
+use super::trail::{adjustments_of, show_adjustment};
 use super::{TermsSource, load, running_period, with_latest_keys};
 use crate::base::date::Date;
 use crate::base::level::Level;
@@ -96,11 +96,11 @@ impl AccountPage {
         page.is_of_one_client = page.is_whole(client);
         for (book, ids) in ids_by_book(state, row, client) {
             if let Some((account, book)) = ids.into_iter().find_map(|id| load(state, policy, id)) {
-                let (id, client) = (account.id, account.client(book));
+                let id = account.id;
                 let value = state.counters.get(id, policy);
                 page.accounts.extend(value.map(|value| (id, with_latest_keys(state, policy, id, value))));
                 let latest = adjustments_of(state, policy, &account).take(ADJUSTMENTS_MAX);
-                page.adjustments.extend(latest.map(|it| Adjustment { client: Some(Arc::clone(&client)), ..it }));
+                page.adjustments.extend(latest.map(|stored| show_adjustment(state, stored, &account, book)));
             } else if state.level.has_statements() && book.opens_accounts() {
                 page.running.extend(ids.into_iter().find_map(|id| {
                     let period = running_period(state, policy, book, id, client)?;

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use super::load;
 use super::lookup::{AccountPosition, keys_of, visit};
+use crate::base::date::Date;
 use crate::log::accounts::Adjustment;
 use crate::log::command::CounterId;
 use crate::policy::{Policy, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book, StoredAdjustment};
+use crate::tables::accounts::{Account, Book, StoredAdjustment, Tally};
 use crate::tables::counters::CounterKind;
 
 /// How many adjustments an account can have, however full its policy's share is.
@@ -33,8 +34,11 @@ impl AdjustmentPage {
         let (entries, next) = visit(state, policy, CounterKind::Adjustment, from);
         let adjustments = entries.into_iter().filter_map(|(_, counter)| {
             let stored = kept_adjustment(state, policy, counter.id)?;
-            let client = account_of(state, policy, &stored).map(|(account, book)| account.client(book));
-            Some((AccountPosition { account: counter.id.0, period: 0 }, Adjustment { client, ..stored.shown }))
+            let adjustment = match account_of(state, policy, &stored) {
+                Some((account, book)) => show_adjustment(state, stored, &account, book),
+                None => stored.shown,
+            };
+            Some((AccountPosition { account: counter.id.0, period: 0 }, adjustment))
         });
         let (adjustments, keys) = (adjustments.collect(), keys_of(row.books.kept(state.now)));
         Some(Self { next, policy: Arc::clone(&row.policy), keys, adjustments })
@@ -52,8 +56,32 @@ pub(crate) fn kept_adjustment(state: &ReplicatedState, policy: PolicyId, entry: 
 
 fn is_period_listed(state: &ReplicatedState, policy: PolicyId, stored: &StoredAdjustment) -> bool {
     let Some((account, book)) = account_of(state, policy, stored) else { return false };
-    stored.period == Some(account.id_of(account.newest()))
-        || account.ended(book, state.account_clock()).iter().any(|ended| stored.period == Some(account.id_of(ended)))
+    listed_period(state, stored, &account, book).is_some()
+}
+
+/// The period that an adjustment has changed, if its account still lists it.
+fn listed_period(state: &ReplicatedState, stored: &StoredAdjustment, account: &Account, book: &Book) -> Option<Tally> {
+    let period = stored.period?;
+    if period == account.id_of(account.newest()) {
+        return Some(account.newest().clone());
+    }
+    account.ended(book, state.account_clock()).into_iter().find(|ended| account.id_of(ended) == period)
+}
+
+/// An adjustment with its client, and with the bounds that its period has now. They may have changed since, and a statement
+/// finds its adjustments by the end.
+pub(super) fn show_adjustment(
+    state: &ReplicatedState,
+    stored: StoredAdjustment,
+    account: &Account,
+    book: &Book,
+) -> Adjustment {
+    let period = listed_period(state, &stored, account, book);
+    let mut shown = Adjustment { client: Some(account.client(book)), ..stored.shown };
+    if let Some((trace, Tally { start, end, .. })) = shown.trace.as_mut().zip(period) {
+        (trace.start, trace.end) = (Date::from_seconds(start), (end > 0).then(|| Date::from_seconds(end)));
+    }
+    shown
 }
 
 /// The account that was adjusted, and not one that its client has got since it was deleted.
@@ -72,13 +100,13 @@ pub(super) fn adjustments_of<'a>(
     state: &'a ReplicatedState,
     policy: PolicyId,
     account: &Account,
-) -> impl Iterator<Item = Adjustment> + use<'a> {
+) -> impl Iterator<Item = StoredAdjustment> + use<'a> {
     let (id, mut next) = (account.id, account.adjustments());
     std::iter::from_fn(move || {
         let (entry, count) = next?;
         let stored = kept_adjustment(state, policy, entry)?;
         next = stored.previous;
-        (stored.account == id && next.map_or(0, |(_, before)| before) + 1 == count).then_some(stored.shown)
+        (stored.account == id && next.map_or(0, |(_, before)| before) + 1 == count).then_some(stored)
     })
 }
 

@@ -106,6 +106,28 @@ fn leap_back_behind_a_closing_gives_no_second_quota() {
 }
 
 #[test]
+fn adjustment_follows_its_period_when_that_gets_another_end() {
+    let ends = |world: &World| {
+        let of_client = world.machine.account(&policy_name("p"), &named("a")).unwrap().adjustments.remove(0);
+        let mut of_all = world.machine.adjustments(&policy_name("p"), AccountPosition::default()).unwrap();
+        [of_client, of_all.adjustments.remove(0).1].map(|adjustment| adjustment.trace.unwrap().end)
+    };
+    let mut moved = world(billed(vec![monthly()]));
+    assert!(moved.advance_to("2027-04-20T00:00:00Z").admits(&tokens("a", 1)));
+    moved.set_date("2027-03-25T00:00:00Z");
+    moved.grant("g", ("a", "month"), 100);
+    assert_eq!(ends(&moved), [Date::parse("2027-04-01T00:00:00Z"); 2]);
+    moved.set_date("2027-04-20T00:00:00Z");
+    assert_eq!(ends(&moved), [Date::parse("2027-05-01T00:00:00Z"); 2]);
+
+    let mut retired = world(billed(vec![yearly()]));
+    retired.grant("g", ("a", "year"), 100);
+    retired.put(billed(vec![renamed(yearly())]));
+    retired.advance(36 * DAY);
+    assert_eq!(ends(&retired), [Date::parse("2027-05-04T12:00:00Z"); 2]);
+}
+
+#[test]
 fn retired_balance_stays_until_it_is_empty_or_deleted() {
     for slip in [delete_policy, |world: &mut World| world.put(billed(vec![renamed(credit())]))] {
         let mut world = world(billed(vec![credit()]));

@@ -1,6 +1,6 @@
 //! For how long adjustments are kept, and how they are listed.
 
-use quorate_limits::{AccountPosition, Adjustment, CounterId, PolicyId, StateMachine};
+use quorate_limits::{AccountPosition, Adjustment, Bounds, CounterId, Date, PolicyId, StateMachine};
 
 use super::Accounts;
 use crate::SECOND;
@@ -19,7 +19,8 @@ pub struct Entry {
     serial: u64,
     /// It is kept until this time, and then while its period is listed.
     until: u64,
-    is_period_listed: bool,
+    /// The bounds of its calendar period, while that is listed.
+    listed_period: Option<Bounds>,
     /// Whether it could have been dropped, although its period is listed again.
     has_lapsed: bool,
 }
@@ -30,7 +31,16 @@ impl Entry {
     }
 
     pub fn may_be_kept(&self, model: &Model) -> bool {
-        model.now < self.until || self.is_period_listed
+        model.now < self.until || self.listed_period.is_some()
+    }
+
+    /// It has the present bounds of a listed period, and otherwise those from when it was made.
+    fn expected(&self) -> Adjustment {
+        let mut expected = self.shown.clone();
+        if let Some((trace, bounds)) = expected.trace.as_mut().zip(self.listed_period) {
+            (trace.start, trace.end) = (Date::from_seconds(bounds.start), Some(Date::from_seconds(bounds.end)));
+        }
+        expected
     }
 }
 
@@ -41,7 +51,7 @@ impl Accounts {
         let months = if account.book.period.is_none() { account.keep as u64 } else { 0 };
         let (serial, until) = (account.newest().serial, model.now + DAY * (31 * months).max(35));
         let key = (account.book.policy, shown.id.clone());
-        let entry = Entry { shown, fingerprint, counter, serial, until, is_period_listed: false, has_lapsed: false };
+        let entry = Entry { shown, fingerprint, counter, serial, until, listed_period: None, has_lapsed: false };
         self.trail.insert(key, entry);
     }
 
@@ -49,7 +59,8 @@ impl Accounts {
         for entry in self.trail.values_mut() {
             let account = self.all.get(&entry.counter).filter(|account| account.book.period.is_some());
             let mut periods = account.into_iter().flat_map(|account| &account.periods);
-            entry.is_period_listed = periods.any(|it| it.serial == entry.serial && self.listing.has(entry.counter, it));
+            let listed = periods.find(|it| it.serial == entry.serial && self.listing.has(entry.counter, it));
+            entry.listed_period = listed.map(|period| Bounds { start: period.start, end: period.end });
             entry.has_lapsed |= !entry.may_be_kept(model);
         }
     }
@@ -78,7 +89,7 @@ impl Accounts {
                 (shown.client.take(), self.account(entry.counter).map(|it| it.client_keys().into()));
             // A client that was deleted may have got another account since.
             let is_named = client == present || (client.is_none() && !self.is_of_present_account(entry));
-            let is_right = shown == entry.shown && is_named;
+            let is_right = shown == entry.expected() && is_named;
             ensure(is_right, "an adjustment is shown wrongly", || format!("{shown:?} of {client:?}, not {entry:?}"))?;
         }
         ensure(unknown.is_empty(), "other adjustments are shown", || format!("{unknown:?}"))
