@@ -104,8 +104,16 @@ impl<'a> DecisionContext<'a> {
         let terms = is_merged.then(|| self.terms_source(row).resolve(&account, book));
         if let Some(own) = &limit.calendar {
             let other = terms.as_ref().and_then(|terms| other_calendar(terms, own, &account));
-            let (calendar, present) = other.as_ref().map_or((own, present), |other| (other, None));
-            let present = present.map_or_else(|| (account.estimate_period(calendar, clock), false), |it| (it, true));
+            let calendar = other.as_ref().unwrap_or(own);
+            let is_selected = terms.as_ref().is_some_and(|terms| terms.selection.is_some());
+            let present = match present {
+                Some(present) if other.is_none() => (present, true),
+                // The account's end is by a calendar that no longer applies, so it says nothing about the next one.
+                Some(present) if is_selected && !account.is_by(calendar) => {
+                    (calendar.bounds_at_offset_of(own, present.end, clock.today), false)
+                }
+                _ => (account.estimate_period(calendar, clock), false),
+            };
             account.enter(present, calendar, book, clock);
         }
         let novelty = match account.newest() {

@@ -56,6 +56,23 @@ fn inherited_keys_choose_the_billing_day_too() {
 }
 
 #[test]
+fn report_or_top_up_without_the_plan_begins_a_period_on_the_present_billing_day() {
+    for is_report in [true, false] {
+        let mut policy = price_list(false);
+        policy.limits[0].calendar.as_mut().unwrap().starts_on = 10;
+        let mut world = world(policy);
+        assert!(world.admits(&free(1)) && world.admits(&pro(1)));
+        world.advance_to("2027-04-12T00:00:00Z");
+        if is_report {
+            assert!(world.admits(&report("a", 7)));
+        } else {
+            world.grant("g", ("a", "month"), 100);
+        }
+        assert_eq!((present(&world).end, present(&world).limit), (Date::parse("2027-05-01T00:00:00Z"), PRO));
+    }
+}
+
+#[test]
 fn limit_that_returns_has_the_keys_that_its_client_has_sent_meanwhile() {
     let mut world = world(price_list(true));
     assert!(world.admits(&pro(1)));
