@@ -15,7 +15,7 @@ mod trail;
 pub(crate) use self::adjusting::apply;
 pub(crate) use self::announcing::{announce, follow_up, write_denial};
 pub use self::reading::{AccountPage, AccountPosition, EventPage, PeriodSpan};
-pub(crate) use self::refreshing::{note_expiries, note_overrides, refresh_terms};
+pub(crate) use self::refreshing::{note_expiries, note_overrides, refresh_terms, store_last_plans};
 pub(crate) use self::running::running_period;
 pub(crate) use self::settling::{Difference, prepare_end, prepare_forgotten, settle, settle_earlier};
 pub use self::statement::{Completeness, Lost, Pending};
@@ -37,7 +37,7 @@ fn load(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<(Acc
 }
 
 fn terms_source(state: &ReplicatedState, policy: PolicyId) -> Option<TermsSource<'_>> {
-    Some(TermsSource { row: state.table.row(policy)?, overrides: &state.overrides, level: state.level })
+    Some(TermsSource { row: state.table.row(policy)?, overrides: &state.overrides, level: state.level, after: None })
 }
 
 /// Gives an account the keys of another account of its client, if those are newer. Returns whether they are.

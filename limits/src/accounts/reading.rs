@@ -220,7 +220,7 @@ impl AccountPage {
                 if is_exact { calendar.bounds(clock.today) } else { account.estimate_period(calendar, clock) };
             account.enter((present, is_exact), calendar, book, clock);
         }
-        let terms = TermsSource { row, overrides: &self.overrides, level: self.level };
+        let terms = TermsSource { row, overrides: &self.overrides, level: self.level, after: None };
         let overridden = terms.refresh(&mut account, book, clock);
         let period = account.show(account.newest(), account.client(book), book, clock);
         // An account has one open period, which must not be listed again if the next one begins between two pages.

@@ -2,12 +2,14 @@
 
 use std::borrow::Cow;
 
-use super::{Changed, inherit_keys, load, terms_source};
+use super::{Changed, TermsSource, inherit_keys, load, terms_source};
+use crate::base::date::Date;
 use crate::log::command::CounterId;
 use crate::log::overrides::OverrideChange;
 use crate::policy::quota_override::QuotaOverride;
 use crate::policy::{PolicyId, ValueMatch};
 use crate::state::ReplicatedState;
+use crate::tables::accounts::{AccountClock, TermsPass};
 use crate::tables::identity::CounterIdentity;
 use crate::tables::policy_table::PolicyRow;
 
@@ -40,6 +42,48 @@ pub(crate) fn note_expiries(state: &mut ReplicatedState) {
     if due.len() > QUEUED_OVERRIDES_MAX || !due.iter().all(|definition| enqueue_accounts(state, definition, false)) {
         state.terms_pass.start();
     }
+}
+
+/// Gives the periods that have ended since the date `before` the plan of their last moment, if an override has expired in between.
+/// Must precede that expiry and those after the end. It cannot continue in later entries, because the periods may be final.
+pub(crate) fn store_last_plans(state: &mut ReplicatedState, before: Date) {
+    // Periods end at whole minutes.
+    let last_end = Date::from_seconds(state.account_clock().today.seconds() / 60 * 60);
+    if last_end <= before || state.overrides.next_expiry().is_none_or(|expiry| last_end <= expiry) {
+        return;
+    }
+    let mut concerned = TermsPass::default();
+    for (earlier, definition) in state.overrides.due(Some(last_end)).take(QUEUED_OVERRIDES_MAX + 1).enumerate() {
+        if earlier == QUEUED_OVERRIDES_MAX {
+            concerned.start();
+        }
+        let found = state.table.find(&definition.policy_name());
+        let Some((policy, row)) = found.filter(|(_, row)| !row.books.is_empty()) else { continue };
+        let Some(ids) = accounts_of(state, row, &definition) else {
+            concerned.start();
+            continue;
+        };
+        for id in ids {
+            concerned.enqueue(policy, id);
+        }
+    }
+    for (policy, id) in concerned.take_accounts(&state.counters) {
+        store_last_plan(state, policy, id, before);
+    }
+}
+
+/// `None` if the account has gone, or stays unchanged.
+fn store_last_plan(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, before: Date) -> Option<()> {
+    let ((mut account, book), clock) = (load(state, policy, id)?, state.account_clock());
+    if book.is_retired() || !account.has_ended(clock) || account.has_ended(AccountClock { today: before, ..clock }) {
+        return None;
+    }
+    let last_moment = Date(Date::from_seconds(account.newest().end).0.saturating_sub(1));
+    let source = TermsSource { after: Some(last_moment), ..terms_source(state, policy)? };
+    let plan = Some(source.resolve(&account, book).plan).filter(|plan| *plan != account.newest().plan())?;
+    account.set_plan(plan, clock);
+    Changed::new(account, book).write(state, policy);
+    Some(())
 }
 
 /// Queues the accounts that an override can match. Returns false if only the pass can find them.

@@ -54,7 +54,7 @@ impl<'a> DecisionContext<'a> {
     where
         'a: 'r,
     {
-        TermsSource { row, overrides: self.overrides, level: self.level }
+        TermsSource { row, overrides: self.overrides, level: self.level, after: None }
     }
 
     /// An account of a charge's policy, as it is stored.

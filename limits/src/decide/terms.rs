@@ -2,6 +2,7 @@
 
 use smallvec::SmallVec;
 
+use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::log::spending::{AccountKeys, ClientValues};
 use crate::policy::conditions::{KeyValue, Specificity};
@@ -19,6 +20,8 @@ pub(crate) struct TermsSource<'a> {
     pub row: &'a PolicyRow,
     pub overrides: &'a OverrideTable,
     pub level: Level,
+    /// If set, only the overrides that last beyond this date count.
+    pub after: Option<Date>,
 }
 
 /// The override that some keys select, and a limit as it states it.
@@ -90,7 +93,7 @@ impl TermsSource<'_> {
             let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.matched()));
             let entries: SmallVec<[KeyValue; 4]> = entries.map(|(key, value)| (key.into(), value.into())).collect();
             let inline = best_inline(policy, &entries, self.level);
-            let object = has_objects.then(|| self.overrides.best(self.row, &entries, None, self.level)).flatten();
+            let object = has_objects.then(|| self.overrides.best(self.row, &entries, self.after, self.level)).flatten();
             overridden = match object.filter(|(rank, ..)| Some(*rank) > inline.map(|(rank, _)| rank)) {
                 Some((_, id, _)) => Overridden::Object(id),
                 None => inline.map_or(Overridden::None, |(_, index)| Overridden::Inline(index)),

@@ -78,6 +78,7 @@ impl StateMachine {
     }
 
     fn open_batch(&mut self, stamp: ClusterTime) -> OpenBatch {
+        let date_before = self.state.date.estimate(self.state.now);
         self.state.now = self.state.now.max(stamp);
         #[cfg(feature = "testing")]
         if crate::bugs::TIME_WITHOUT_MAX.get() {
@@ -86,7 +87,7 @@ impl StateMachine {
         self.lock_events.clear();
         self.recalled_leases.clear();
         self.state.locks.advance(self.state.now, &mut self.lock_events);
-        self.expire_overrides();
+        self.expire_overrides(date_before);
         if self.state.table.has_ended_use(self.state.now) {
             self.end_kept_use();
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::StateMachine;
-use crate::accounts::note_expiries;
+use crate::accounts::{note_expiries, store_last_plans};
 use crate::base::date::Date;
 
 impl StateMachine {
@@ -36,7 +36,7 @@ impl StateMachine {
             if self.state.statements.has_undated_restore() {
                 Arc::make_mut(&mut self.state.statements).date_restore(offset_ns.and(after));
             }
-            self.expire_overrides();
+            self.expire_overrides(before);
         }
     }
 
@@ -65,10 +65,14 @@ impl StateMachine {
         }
     }
 
+    /// Must follow every change of the date, which was `before`.
     #[inline]
-    pub(super) fn expire_overrides(&mut self) {
+    pub(super) fn expire_overrides(&mut self, before: Option<Date>) {
         let state = &mut self.state;
         if state.register.opened > 0 && state.level.remembers_terms() && state.overrides.next_expiry().is_some() {
+            if let Some(before) = before {
+                store_last_plans(state, before);
+            }
             note_expiries(state);
         }
         let (overrides, moment) = state.overrides_now();

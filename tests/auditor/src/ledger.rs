@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::api::Row;
 use crate::calendar::{self, Cycle, DAY, Date, HOUR};
 use crate::period::{Figures, Period};
-use crate::price_list::{Contract, Deal, Effect, Limit, Meter, Plan, PriceList, Terms};
+use crate::price_list::{Contract, Deal, Effect, Limit, Meter, Plan, PriceList};
 use crate::schedule::{Predecessor, Schedule, ZONES_APART};
 use crate::sentences::{Findings, Sentence};
 
@@ -53,8 +53,6 @@ pub struct Page {
     pub meter: Meter,
     pub stage: Stage,
     pub period: Period,
-    /// The terms that it had when the cluster last ran in it, if a deal has expired between then and its end.
-    pub last_seen_terms: Option<Terms>,
     /// Those that were in force while it was open, the present one last.
     cycles: Vec<Cycle>,
     /// The one that its end follows.
@@ -229,7 +227,6 @@ impl Ledger {
             meter,
             stage: Stage::Planned,
             period: Period::new(terms),
-            last_seen_terms: None,
             cycles,
             ending_cycle: cycle,
             slack: 0,
@@ -351,17 +348,6 @@ impl Ledger {
         }
     }
 
-    /// Like [`Self::pass`], but the cluster runs at none of the dates in between.
-    pub fn skip_to(&mut self, date: Date) {
-        let open = self.open.clone();
-        let seen: Vec<_> = self.open_pages().map(|page| page.period.terms).collect();
-        self.pass(date);
-        for (number, terms) in open.into_iter().zip(seen) {
-            let page = &mut self.pages[number];
-            page.last_seen_terms = (page.stage == Stage::Ended && page.period.terms != terms).then_some(terms);
-        }
-    }
-
     /// Changes the date while no time passes. A step back must be longer than a day. `shown` is listed afterwards.
     pub fn leap(&mut self, date: Date, shown: &[Row]) {
         let step = date - self.now;
@@ -379,7 +365,7 @@ impl Ledger {
                     key.end = row.end;
                 }
             }
-            return self.skip_to(date);
+            return self.pass(date);
         }
         self.expect_estimates();
         self.now = date;

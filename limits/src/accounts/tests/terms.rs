@@ -178,6 +178,27 @@ fn trial_that_ends_leaves_nothing_and_one_that_ends_with_the_month_is_its_plan()
 }
 
 #[test]
+fn date_that_jumps_over_an_expiry_and_an_end_leaves_the_plan_of_that_end() {
+    let expiries = [("2027-03-31T00:00:00Z", FREE), ("2027-04-01T00:00:00Z", PRO), ("2027-04-02T00:00:00Z", PRO)];
+    for (expiry, limit) in expiries {
+        for (is_leap, is_for_many) in [(true, false), (true, true), (false, false)] {
+            let (mut world, mut trial) = (world(billed(vec![monthly()])), deal(PRO, Some(expiry)));
+            if is_for_many {
+                trial.matches[0].value = ValueMatch::Prefix("a".to_owned());
+            }
+            world.put_overrides(vec![trial]);
+            assert!(world.admits(&tokens("a", 500)));
+            if is_leap {
+                world.set_date("2027-04-03T00:00:00Z");
+            } else {
+                world.advance_to("2027-04-03T00:00:00Z");
+            }
+            assert_eq!((world.last_ended().limit, world.row().limit), (limit, FREE), "{expiry}");
+        }
+    }
+}
+
+#[test]
 fn top_up_that_is_taken_back_in_the_next_month_is_no_overage() {
     let mut world = world(price_list(false));
     world.grant("pay", ("a", "month"), 5000);

@@ -216,7 +216,7 @@ impl Year {
         while !ledger.reservations.is_empty() {
             ledger.settle(0, 100);
         }
-        ledger.skip_to(self.api.date());
+        ledger.pass(self.api.date());
         self.ledger = ledger;
         self.disturb_month();
         self.wait_until(self.api.date() + pause);

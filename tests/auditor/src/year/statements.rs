@@ -75,12 +75,10 @@ impl Year {
         self.findings.require(Sentence::BilledOnce, is_right, || {
             format!("{row} until {}, but the ledger has {noted:?}", row.json["end"])
         });
-        if let Some(Page { period, last_seen_terms, .. }) = page.filter(|_| is_right) {
+        if let Some(Page { period, .. }) = page.filter(|_| is_right) {
             period.audit_row(row, &mut self.findings);
-            // An expiry does not reach a period that has ended by the time at which the cluster runs again.
-            let is_last_seen = last_seen_terms.is_some_and(|terms| terms.limit == row.plan_limit);
             // After a step back of the date, the ledger has two unused periods with one end.
-            if !is_last_seen && (complete || period.is_used) {
+            if complete || period.is_used {
                 period.audit_plan(row, true, &mut self.findings);
             }
         }

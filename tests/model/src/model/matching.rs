@@ -22,7 +22,7 @@ impl Model {
         let mut sources = Vec::new();
         for (position, (charge, at)) in matched.charges.iter().zip(&matched.descriptors).enumerate() {
             let descriptor = &request.descriptors[*at];
-            let winner = self.winner(&self.policies[&charge.policy], |key| descriptor.value(key));
+            let winner = self.winner(&self.policies[&charge.policy], None, |key| descriptor.value(key));
             let expected = winner.as_ref().map_or(Overridden::None, |(_, winner)| winner.overridden);
             let is_right = charge.resolved.overridden == expected;
             ensure(is_right, "another override applies", || format!("{charge:?}, not {expected:?}"))?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_limits::{AccountKeys, KeyMatch, Limit, Overridden, Policy, ValueMatch};
+use quorate_limits::{AccountKeys, Date, KeyMatch, Limit, Overridden, Policy, ValueMatch};
 
 use super::Model;
 use super::books::Book;
@@ -27,6 +27,7 @@ pub struct Candidate<'a> {
     name: String,
     matches: &'a [KeyMatch],
     priority: i32,
+    expires_at: Option<Date>,
 }
 
 /// A limit with the values of the override that an account's keys select.
@@ -79,22 +80,26 @@ impl Model {
             name: format!("overrides[{at}]"),
             matches: &inline.matches,
             priority: inline.priority,
+            expires_at: None,
         });
         inline.chain(self.objects_of(policy).map(|object| Candidate {
             overridden: Overridden::Object(object.id),
             name: object.definition.name.name.clone(),
             matches: &object.definition.matches,
             priority: object.definition.priority,
+            expires_at: object.definition.expires_at,
         }))
     }
 
-    /// The override that applies to these values.
+    /// The override that applies to these values, among those that last beyond `after`.
     pub(super) fn winner<'a, 'v>(
         &'a self,
         policy: &'a Policy,
+        after: Option<Date>,
         value_of: impl Fn(&str) -> Option<&'v str>,
     ) -> Option<(Rank, Candidate<'a>)> {
-        let matching = self.candidates(policy).filter_map(|it| Some((it.rank(&value_of)?, it)));
+        let lasting = self.candidates(policy).filter(|it| it.expires_at.is_none() || it.expires_at > after);
+        let matching = lasting.filter_map(|it| Some((it.rank(&value_of)?, it)));
         let fitting = matching.filter(|(_, it)| self.limits(policy, it.overridden).is_some());
         fitting.reduce(|first, next| if next.0 > first.0 { next } else { first })
     }
@@ -110,6 +115,17 @@ impl Model {
     /// What would decide now for the account of a client with these keys; an account without `keys` is unsure of them.
     /// `None` if its stored plan stays.
     pub(super) fn select(&self, book: &Book, client: &[String], keys: Option<&Keys>) -> Option<Selected> {
+        self.select_after(book, client, keys, None)
+    }
+
+    /// The same once the overrides that end by the date `after` have expired.
+    pub(super) fn select_after(
+        &self,
+        book: &Book,
+        client: &[String],
+        keys: Option<&Keys>,
+        after: Option<Date>,
+    ) -> Option<Selected> {
         let policy = &self.policies[&book.policy];
         if self.books[book].is_retired() || (keys.is_none() && !self.remembered_keys(policy).is_empty()) {
             return None;
@@ -118,7 +134,7 @@ impl Model {
             let counted = || book.keys.iter().position(|it| it == key).map(|at| &client[at]);
             keys.and_then(|keys| keys.get(key)).or_else(counted).map(String::as_str)
         };
-        let winner = self.winner(policy, value_of).map(|(_, winner)| winner);
+        let winner = self.winner(policy, after, value_of).map(|(_, winner)| winner);
         let limits = self.limits(policy, winner.as_ref().map_or(Overridden::None, |it| it.overridden))?;
         let limit = limits.into_iter().find(|limit| limit.name == book.name)?;
         Some(Selected { limit, override_name: winner.map(|it| it.name) })

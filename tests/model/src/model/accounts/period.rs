@@ -1,8 +1,10 @@
 //! One period of an account.
 
-use quorate_limits::{AccountChange, AccountPeriod, Calendar, Figures};
+use std::collections::BTreeMap;
 
-use super::amounts::Amounts;
+use quorate_limits::{AccountChange, AccountPeriod, Calendar, Date, Figures};
+
+use super::amounts::{Amounts, Plan};
 use super::marks::Marks;
 use crate::model::precedence::Keys;
 
@@ -29,6 +31,8 @@ pub struct Period {
     /// What its account remembered when it ended.
     pub last_keys: Option<Keys>,
     pub amounts: Amounts,
+    /// While it is open, the plan that follows each expiry of an override.
+    pub plans_after_expiries: BTreeMap<Date, Plan>,
     pub marks: Marks,
     /// Whether it has had overage under a soft plan.
     pub had_soft_overage: bool,
@@ -53,10 +57,16 @@ impl Period {
         self.amounts.plan.soft || (self.has_ended && self.had_soft_overage && has_overage)
     }
 
-    /// Once the date has reached its end it stays ended.
+    /// Once the date has reached its end it stays ended, with the plan of its last moment.
     pub fn reach(&mut self, today: u64) {
         self.latest_date = self.latest_date.max(today);
         self.has_ended |= self.end > 0 && today >= self.end;
+        if self.has_ended {
+            let plans = std::mem::take(&mut self.plans_after_expiries);
+            if let Some((_, plan)) = plans.range(..Date::from_seconds(self.end)).next_back() {
+                self.amounts.follow(*plan);
+            }
+        }
     }
 
     pub fn adjust(&mut self, change: AccountChange) {

@@ -1,6 +1,8 @@
 //! The keys that an account remembers, and the plan that they select.
 
-use quorate_limits::{Calendar, CounterId};
+use std::collections::BTreeMap;
+
+use quorate_limits::{Calendar, CounterId, Date};
 
 use super::amounts::Plan;
 use super::{Account, Accounts};
@@ -63,13 +65,24 @@ impl Account {
         let stored = &self.newest().amounts;
         self.selected(model).map_or(stored.plan, |selected| stored.under(Plan::of(&selected.limit)))
     }
+
+    /// The plan that would decide after each expiry of an override of its policy.
+    fn plans_after_expiries(&self, model: &Model) -> BTreeMap<Date, Plan> {
+        let plan_after = |expiry: Date| {
+            let selected = model.select_after(&self.book, &self.client, self.keys.as_ref(), Some(expiry));
+            (expiry, selected.map_or(self.newest().amounts.plan, |selected| Plan::of(&selected.limit)))
+        };
+        let objects = model.objects_of(&model.policies[&self.book.policy]);
+        objects.filter_map(|object| object.definition.expires_at).map(plan_after).collect()
+    }
 }
 
 impl Accounts {
-    /// Gives every open period the plan that would decide now. It keeps that plan if it ends before the next log entry.
+    /// Gives every open period the plan that would decide now. Only an expiry can change that if it ends before the next log entry.
     pub(super) fn follow_plans(&mut self, model: &Model) {
         for account in self.all.values_mut().filter(|account| account.open().is_some()) {
             account.newest_mut().amounts.plan = account.plan(model);
+            account.newest_mut().plans_after_expiries = account.plans_after_expiries(model);
         }
     }
 
