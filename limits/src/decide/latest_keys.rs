@@ -25,6 +25,10 @@ impl DecisionContext<'_> {
         let row = self.table.row(policy).filter(may_be_stale).filter(|_| !book.is_retired());
         let latest = row.and_then(|_| self.latest_keys(policy, book, &account.client_values()));
         let Some(latest) = latest.filter(|latest| latest.revision > account.keys_revision()) else { return false };
+        // They may come from a report that has only left out the plan, which the account still stores.
+        if latest.keys.is_empty() && account.keys().is_none() {
+            return false;
+        }
         account.set_keys(Some(&latest.keys), self.account_clock());
         account.set_keys_revision(latest.revision);
         self.drop_keys_without_room(policy, account, book);

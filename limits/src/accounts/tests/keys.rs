@@ -89,6 +89,20 @@ fn limit_that_returns_has_the_keys_that_its_client_has_sent_meanwhile() {
 }
 
 #[test]
+fn account_that_does_not_know_its_keys_keeps_its_plan_when_a_report_opens_another_limit() {
+    let mut policy = price_list(false);
+    let mut world = world_of_level_4(policy.clone());
+    assert!(world.admits(&pro(5000)));
+    world.raise(LATEST);
+    policy.limits.push(credit());
+    policy.overrides[0].limits.push(credit());
+    world.put(policy);
+    assert!(world.admits(&report("a", 1)) && world.admits(&report("a", 1)));
+    let row = world.row();
+    assert_eq!((row.plan_limit(), row.used, row.overage(), keys(&row)), (PRO, 5002, 0, None));
+}
+
+#[test]
 fn suffix_of_a_long_value_selects_the_same_plan_for_the_account_as_for_the_request() {
     let mut policy = price_list(false);
     policy.overrides[0].matches =

@@ -161,7 +161,8 @@ impl Accounts {
         let present = self.all.iter().filter(|(_, it)| !it.is_gone && !model.books[&it.book].is_retired());
         let newer = present.filter_map(|(id, account)| {
             let latest = self.latest_keys(model, &account.book, &account.client)?;
-            (latest.revision > account.keys_revision && latest.keys.is_some()).then_some((*id, latest))
+            let is_informed = latest.keys.as_ref().is_some_and(|keys| !keys.is_empty() || account.keys.is_some());
+            (latest.revision > account.keys_revision && is_informed).then_some((*id, latest))
         });
         for (id, latest) in newer.collect::<Vec<_>>() {
             let account = self.all.get_mut(&id).unwrap();
