@@ -76,7 +76,7 @@ impl Accounts {
             if other == id {
                 self.enter(model, id, Some(&terms))?;
             }
-            self.remember(other, &terms);
+            self.remember(model, other, &terms);
         }
         let open = self.all[&id].newest();
         let (serial, expected) = (open.serial, open.amounts.figures());

@@ -137,7 +137,7 @@ impl Accounts {
     /// Follows an admitted request that has no cost in any unit of its policy.
     fn note_keys(&mut self, model: &Model, line: &Line) {
         let (id, terms) = (line.key.1, self.terms(model, line, Sender::of(model, line)));
-        if let Some(serial) = self.remember(id, &terms) {
+        if let Some(serial) = self.remember(model, id, &terms) {
             self.change_period(model, (id, serial), |_| ());
         }
     }
@@ -172,7 +172,7 @@ impl Accounts {
         let (id, terms) = (line.key.1, self.terms(model, line, sender));
         self.create(model, own, &terms, inherited)?;
         let serial = self.enter(model, id, Some(&terms))?;
-        self.remember(id, &terms);
+        self.remember(model, id, &terms);
         self.change_period(model, (id, serial), |period| match reservation {
             Some(reservation) => period.amounts.reserve(reservation, amount),
             None => period.amounts.charge(amount),

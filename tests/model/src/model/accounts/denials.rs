@@ -35,7 +35,7 @@ impl Accounts {
             if line.has_accounts && running.iter().any(|other| other.client_is(line)) {
                 self.create(model, own, &terms, self.inherited(id, state, 0))?;
             }
-            let Some(serial) = self.remember(id, &terms) else { continue };
+            let Some(serial) = self.remember(model, id, &terms) else { continue };
             let period = self.all.get_mut(&id).unwrap().newest_mut();
             period.marks.follow_plan(&period.amounts);
             let thresholds = thresholds(model, line.key.0);

@@ -6,6 +6,8 @@ use quorate_limits::{AccountChange, AccountPeriod, Calendar, Date, Figures};
 
 use super::amounts::{Amounts, Plan};
 use super::marks::Marks;
+use crate::SECOND;
+use crate::model::Model;
 use crate::model::precedence::Keys;
 
 /// Dates are in seconds.
@@ -69,6 +71,14 @@ impl Period {
         }
     }
 
+    /// Any request that is stored may confirm an estimated end, which then has the cluster time that the present date gives it.
+    pub fn confirm_end(&mut self, model: &Model) {
+        if self.calendar.is_none() {
+            let at = time_of(self.end, model);
+            self.ends_at = (self.ends_at.0.min(at), self.ends_at.1.max(at));
+        }
+    }
+
     pub fn adjust(&mut self, change: AccountChange) {
         let arms = match change {
             AccountChange::Grant(amount) => amount > 0,
@@ -85,4 +95,8 @@ impl Period {
             self.marks.skip_warnings(&self.amounts);
         }
     }
+}
+
+pub fn time_of(date: u64, model: &Model) -> u64 {
+    model.now + (date * SECOND).saturating_sub(model.today_ns())
 }

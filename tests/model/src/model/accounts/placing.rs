@@ -4,7 +4,7 @@
 use quorate_limits::{Bounds, Calendar, CounterId, Date, Period as Length};
 
 use super::amounts::Amounts;
-use super::period::Period;
+use super::period::{Period, time_of};
 use super::plans::RequestTerms;
 use super::states::Stated;
 use super::{Account, Accounts, options};
@@ -180,10 +180,7 @@ impl Accounts {
         let account = self.all.get_mut(&id).unwrap();
         let (difference, open) = (account.book.period.map_or(0, zone_difference), account.newest_mut());
         if (start, end) == (open.start, open.end) {
-            if open.calendar.is_none() {
-                let at = time_of(end, model);
-                open.ends_at = (open.ends_at.0.min(at), open.ends_at.1.max(at));
-            }
+            open.confirm_end(model);
             return Ok(());
         }
         let is_refined = open.calendar.is_none() && start == open.start && end.abs_diff(open.end) <= difference;
@@ -243,10 +240,6 @@ impl Accounts {
         }
         Ok(())
     }
-}
-
-fn time_of(date: u64, model: &Model) -> u64 {
-    model.now + (date * SECOND).saturating_sub(model.today_ns())
 }
 
 fn note_end(period: &mut Period, model: &Model) {

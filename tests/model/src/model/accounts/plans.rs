@@ -187,7 +187,7 @@ impl Accounts {
     }
 
     /// Stores the keys in an account that exists, and the plan if its period is open. Returns the serial of that period.
-    pub(super) fn remember(&mut self, id: CounterId, terms: &RequestTerms) -> Option<u64> {
+    pub(super) fn remember(&mut self, model: &Model, id: CounterId, terms: &RequestTerms) -> Option<u64> {
         let account = self.all.get_mut(&id).filter(|account| !account.is_gone)?;
         account.keys.clone_from(&terms.keys);
         if terms.gives_keys {
@@ -195,6 +195,7 @@ impl Accounts {
         }
         let open = Some(account.newest_mut()).filter(|period| !period.has_ended)?;
         open.amounts.follow(terms.plan);
+        open.confirm_end(model);
         Some(open.serial)
     }
 }
