@@ -308,7 +308,7 @@ impl Ledger {
             Some(page.ending_cycle).filter(|_| self.now < row.end && !schedule.is_too_late(row.end))
         } else {
             let cycles = page.cycles.iter().copied().filter(|_| page.stage == Stage::Planned);
-            cycles.rev().find(|&cycle| schedule.possible_ends(cycle).into_iter().any(is_near))
+            cycles.rev().find(|&cycle| schedule.possible_ends(cycle, page.slack.min(HOUR)).into_iter().any(is_near))
         };
         findings.require(Sentence::BillingDayIsKept, cycle.is_some(), || {
             format!("{row} until {}, but the ledger has {}", row.json["end"], calendar::format(planned))

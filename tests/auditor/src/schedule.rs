@@ -30,9 +30,10 @@ impl Schedule {
         if self.is_between_zones(cycle, end) { self.meter.end(cycle, end) } else { end }
     }
 
-    /// The ends that a period may have if it begins under `cycle`.
-    pub fn possible_ends(&self, cycle: Cycle) -> Vec<Date> {
-        let mut ends = vec![self.meter.end(cycle, self.now)];
+    /// The ends that a period may have if it begins under `cycle`. An estimate that misses a change of the clocks is off by
+    /// `drift`, so near a boundary it may choose the period on the other side.
+    pub fn possible_ends(&self, cycle: Cycle, drift: i64) -> Vec<Date> {
+        let mut ends = [-drift, 0, drift].map(|shift| self.meter.end(cycle, self.now + shift)).to_vec();
         for predecessor in &self.predecessors {
             let first = self.meter.end(cycle, predecessor.end.max(self.now));
             ends.push(first);

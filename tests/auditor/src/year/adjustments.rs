@@ -55,24 +55,24 @@ impl Year {
         if let Some(plan) = plan {
             body["client"]["plan"] = json!(plan.name());
             self.ledger.set_plan(org, plan);
-            self.adopt_plans_of_exempt();
         }
         self.ledger.expect_estimate(org, plan);
         let (name, amount) = match field {
-            Field::Grant(amount) => {
-                self.ledger.period(page).grant(amount);
-                ("grant", amount)
-            }
-            Field::Used(used) => {
-                self.ledger.period(page).correct(used);
-                ("used", used)
-            }
+            Field::Grant(amount) => ("grant", amount),
+            Field::Used(used) => ("used", used),
         };
         body[name] = json!(amount);
         self.note(&format!("adjust {} of {} with {name}: {amount}", body["name"], body["client"]));
         self.api.adjust(&body);
         self.ledger.adjustments.push(Receipt { body, sent: self.ledger.now });
-        self.audit_accounts(false);
+        // Only the adjustment decides with which plan the period of an exempt customer begins.
+        self.shown = self.api.open_rows("");
+        self.adopt_plans_of_exempt();
+        match field {
+            Field::Grant(amount) => self.ledger.period(page).grant(amount),
+            Field::Used(used) => self.ledger.period(page).correct(used),
+        }
+        self.audit_shown(false);
 
         let (Field::Grant(amount), Some(after)) = (field, self.shown_row(page)) else { return };
         self.ledger.period(page).see_grant(amount, &after);
