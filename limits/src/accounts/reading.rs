@@ -173,7 +173,7 @@ impl AccountPage {
             [(Pending::NotEnded, by.seconds() > clock.reached()), (Pending::NotFinal, is_unsettled || is_unknown)];
         Some(Completeness {
             pending: pending.into_iter().filter_map(|(reason, applies)| applies.then_some(reason)).collect(),
-            lost: statement.lost(&self.statements, &self.overrides, clock),
+            lost: statement.lost(&self.statements, clock),
         })
     }
 

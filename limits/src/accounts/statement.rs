@@ -9,7 +9,6 @@ use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{AccountClock, Book, EndRange};
-use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyRow;
 use crate::tables::reservation_table::ReservedCharge;
 use crate::tables::statements::{CalendarEnds, Losses, Statements, SurveyJob, SurveyKey, may_end_in};
@@ -69,15 +68,16 @@ impl Statement<'_> {
         self.books().filter(|book| book.calendar.is_some())
     }
 
-    pub fn lost(&self, statements: &Statements, overrides: &OverrideTable, clock: AccountClock<'_>) -> Vec<Lost> {
+    pub fn lost(&self, statements: &Statements, clock: AccountClock<'_>) -> Vec<Lost> {
         let (ends, mut losses) = (self.ends, statements.losses(self.policy, self.row, self.name, clock));
-        losses.extend(self.growing_losses(statements, overrides, clock));
+        losses.extend(self.growing_losses(statements, clock));
         // A `Balance` has no ended periods. A name without any book may be that of a limit that a restore has lost.
         if losses.is_empty() && self.books().next().is_some() && self.calendar_books().next().is_none() {
             return Vec::new();
         }
+        let is_varied = statements.varied_calendars.contains(&self.policy);
         let is_restored = |restore: EndRange| {
-            restore.meets(ends) || self.calendar_books().any(|book| self.has_running(restore, book, overrides))
+            restore.meets(ends) || self.calendar_books().any(|book| has_running(self.ends, restore, book, is_varied))
         };
         let reasons = [
             (Lost::Dropped, losses.iter().any(|it| it.has_dropped(ends))),
@@ -91,12 +91,7 @@ impl Statement<'_> {
 
     /// The ends that pass while the policy lacks `accounts`, or while the survey looks for its running counters. They are stored
     /// only when that is over.
-    fn growing_losses(
-        &self,
-        statements: &Statements,
-        overrides: &OverrideTable,
-        clock: AccountClock<'_>,
-    ) -> Vec<Losses> {
+    fn growing_losses(&self, statements: &Statements, clock: AccountClock<'_>) -> Vec<Losses> {
         let policy = &self.row.policy;
         let limits = policy.limits.iter().filter(|limit| self.name.is_none_or(|name| name == limit.name));
         let losses = limits.filter_map(|limit| {
@@ -108,30 +103,22 @@ impl Statement<'_> {
             } else {
                 EndRange::between(statements.accounts_removed.get(&self.policy).copied().unwrap_or(0), u64::MAX)
             };
-            let is_varied = overrides.varies_calendar(self.row, limit);
+            let is_varied = statements.varied_calendars.contains(&self.policy);
             Some(Losses::unnamed(CalendarEnds { calendar, is_varied, within, has_running: false }))
         });
         losses.collect()
     }
+}
 
-    /// Whether it may list a period of a book that was running at a restore.
-    fn has_running(&self, restore: EndRange, book: &Book, overrides: &OverrideTable) -> bool {
-        let last = self.end_of_period_at(restore.last, book, overrides);
-        let ends = EndRange { last, ..restore }.common(self.ends);
-        book.calendar.as_ref().is_some_and(|calendar| may_end_in(calendar.period, ends))
-            || book.closings().any(|closing| ends.contains(closing.date))
+/// Whether a span may have the end of a book's period that was running at a restore.
+fn has_running(span: EndRange, restore: EndRange, book: &Book, is_varied: bool) -> bool {
+    let Some(calendar) = &book.calendar else { return false };
+    let mut last = calendar.bounds(Date::from_seconds(restore.last)).end;
+    if is_varied {
+        last = last.max(restore.last.saturating_add(calendar.period.longest_seconds()));
     }
-
-    /// When the periods of a book that contain a date end at the latest. Both are in seconds.
-    fn end_of_period_at(&self, date: u64, book: &Book, overrides: &OverrideTable) -> u64 {
-        let Some(calendar) = &book.calendar else { return date };
-        let mut limits = self.row.policy.limits.iter().filter(|limit| *limit.name == *book.name);
-        let mut end = calendar.bounds(Date::from_seconds(date)).end;
-        if limits.any(|limit| overrides.varies_calendar(self.row, limit)) {
-            end = end.max(date.saturating_add(calendar.period.longest_seconds()));
-        }
-        end.min(book.closes_at().unwrap_or(end))
-    }
+    let ends = EndRange { last: last.min(book.closes_at().unwrap_or(last)), ..restore }.common(span);
+    may_end_in(calendar.period, ends) || book.closings().any(|closing| ends.contains(closing.date))
 }
 
 /// Must follow the write of an account whose newest period has begun, or has got another end.

@@ -42,7 +42,11 @@ impl StateMachine {
             note_overrides(&mut self.state, change);
         }
         let (overrides, moment) = self.state.overrides_now();
-        overrides.change(change, moment)
+        let outcome = overrides.change(change, moment);
+        if self.state.level.has_statements() && matches!(outcome, OverrideOutcome::Applied { .. }) {
+            statements::follow_overrides(&mut self.state, change);
+        }
+        outcome
     }
 
     /// Changes no revision, because no request matches these policies.

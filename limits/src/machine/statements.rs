@@ -6,6 +6,8 @@ use std::sync::Arc;
 use super::survey::{self, SurveyedBook, has_counters};
 use crate::base::date::Date;
 use crate::base::level::Level;
+use crate::log::overrides::OverrideChange;
+use crate::policy::quota_override::LimitValues;
 use crate::policy::{Limit, PolicyId};
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{Book, EndRange};
@@ -34,8 +36,26 @@ pub(super) fn raise(state: &mut ReplicatedState, level: Level) {
             }
         }
     }
+    let varied = state.table.rows().filter(|(_, row)| varies_calendar(state, row));
+    statements.varied_calendars = varied.map(|(policy, _)| policy).collect();
     state.statements = Arc::new(statements);
     start_terms_pass(state);
+}
+
+fn varies_calendar(state: &ReplicatedState, row: &PolicyRow) -> bool {
+    row.calendars > 0 && row.policy.limits.iter().any(|limit| state.overrides.varies_calendar(row, limit))
+}
+
+/// Must follow every change of overrides that was applied.
+pub(super) fn follow_overrides(state: &mut ReplicatedState, change: &OverrideChange) {
+    for definition in change.put.iter().filter(|it| it.limits.iter().any(LimitValues::sets_calendar)) {
+        if let Some((policy, row)) = state.table.find(&definition.policy_name())
+            && !state.statements.varied_calendars.contains(&policy)
+            && varies_calendar(state, row)
+        {
+            Arc::make_mut(&mut state.statements).varied_calendars.insert(policy);
+        }
+    }
 }
 
 /// Must follow every change of the table of policies that was this `before`.
@@ -52,6 +72,12 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
         if after.is_none_or(|after| after.revision != row.revision) {
             follow_time_without_accounts(state, &mut statements, policy, row);
         }
+        if after.is_none() && statements.varied_calendars.contains(&policy) {
+            Arc::make_mut(&mut statements).varied_calendars.remove(&policy);
+        }
+    }
+    for (policy, _) in table.rows().filter(|(_, row)| row.revision > before.revision() && varies_calendar(state, row)) {
+        Arc::make_mut(&mut statements).varied_calendars.insert(policy);
     }
     let (clock, mut has_edit) = (state.account_clock(), false);
     for (policy, row) in table.rows_with_books().filter(|(_, row)| row.revision > before.revision()) {
@@ -119,7 +145,7 @@ fn follow_time_without_accounts(
         }
         let ends = CalendarEnds {
             calendar: calendar.clone(),
-            is_varied: state.overrides.varies_calendar(row, limit),
+            is_varied: statements.varied_calendars.contains(&policy),
             within: EndRange::between(removed.unwrap_or(0), clock.reached()),
             has_running: !(has_accounts && successor.is_some()) && has_counters(state, policy, &limit.name),
         };

@@ -9,7 +9,7 @@ mod period_ends;
 mod survey;
 mod unsettled;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -45,6 +45,8 @@ pub(crate) struct Statements {
     date_jump: Option<DateJump>,
     /// The date in seconds at which a policy lost its field `accounts`, until it has it again or is gone.
     pub accounts_removed: BTreeMap<PolicyId, u64>,
+    /// The policies in which an override has given a limit another calendar. Its periods outlast the override.
+    pub varied_calendars: BTreeSet<PolicyId>,
     pub survey: Survey,
 }
 

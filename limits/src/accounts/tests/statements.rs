@@ -203,6 +203,18 @@ fn restore_marks_all_periods_from_the_backup_to_the_restore() {
 }
 
 #[test]
+fn restore_marks_the_period_of_a_billing_day_whose_override_has_gone() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    let mut billing_day = super::terms::deal(1000, Some("2027-04-01T00:00:00Z"));
+    billing_day.limits[0].starts_on = Some(10);
+    world.put_overrides(vec![billing_day]);
+    assert!(world.admits(&tokens("a", 10)));
+    world.restore_at(&world.bytes(), "2027-03-31T00:00:00Z");
+    world.advance_to("2027-06-01T00:00:00Z");
+    assert_eq!((world.lost(APRIL), world.invoiced(MAY)), (vec![Lost::Restored], Some(0)));
+}
+
+#[test]
 fn restore_marks_a_period_that_was_not_final_in_the_backup() {
     let mut world = world(billed(vec![monthly()]));
     world.advance_to("2027-03-31T23:59:59Z").hold(1, &tokens("a", 400));

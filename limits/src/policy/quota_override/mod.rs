@@ -68,6 +68,12 @@ pub struct LimitValues {
     pub soft: Option<bool>,
 }
 
+impl LimitValues {
+    pub(crate) fn sets_calendar(&self) -> bool {
+        self.time_zone.is_some() || self.starts_on.is_some()
+    }
+}
+
 /// Why a [`QuotaOverride`] has no effect until it or its policy changes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {

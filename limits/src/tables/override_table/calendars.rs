@@ -16,7 +16,7 @@ pub(super) struct Calendars(OrdMap<Key, u64>);
 impl Calendars {
     /// Adds an override, or removes it.
     pub fn index(&mut self, policy: PolicyKey, definition: &QuotaOverride, is_added: bool) {
-        for values in definition.limits.iter().filter(|it| it.time_zone.is_some() || it.starts_on.is_some()) {
+        for values in definition.limits.iter().filter(|it| it.sets_calendar()) {
             let zone = values.time_zone.as_ref().map(|zone| digest(zone.as_bytes()));
             change_sum(&mut self.0, (policy, digest(values.name.as_bytes()), zone, values.starts_on), 1, is_added);
         }
