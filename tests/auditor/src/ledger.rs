@@ -61,6 +61,8 @@ pub struct Page {
     slack: i64,
     /// Its end before the date was last set back.
     former_end: Option<Date>,
+    /// The end that the list last showed while it was unused.
+    forecast: Option<Date>,
 }
 
 /// What a reservation holds of one limit.
@@ -111,6 +113,8 @@ pub struct Ledger {
     pub pages: Vec<Page>,
     /// The pages that have not ended, also those of retired limits.
     pub open: Vec<PageNumber>,
+    /// The forecasts that the date has passed. The node may have stored these periods, although they were unused.
+    passed_forecasts: Vec<PeriodKey>,
     pub reservations: Vec<Reservation>,
     pub reports: Vec<Receipt>,
     pub adjustments: Vec<Receipt>,
@@ -133,6 +137,7 @@ impl Ledger {
             customers: ORGS.into_iter().map(|org| (org, Customer::default())).collect(),
             pages: Vec::new(),
             open: Vec::new(),
+            passed_forecasts: Vec::new(),
             reservations: Vec::new(),
             reports: Vec::new(),
             adjustments: Vec::new(),
@@ -231,6 +236,7 @@ impl Ledger {
             ending_cycle: cycle,
             slack: 0,
             former_end: None,
+            forecast: None,
         });
         self.plan_end(self.pages.len() - 1);
     }
@@ -263,7 +269,10 @@ impl Ledger {
             starts_on: page.ending_cycle.starts_on,
             is_used: page.period.is_used && !page.period.is_unnamed,
         };
-        Schedule { meter, now: self.now, predecessors: earlier.map(predecessor).collect() }
+        let forecasts =
+            self.passed_forecasts.iter().filter(|it| it.end > self.now - 2 * DAY && it.is_of(key.org, &key.name));
+        let unused = forecasts.map(|it| Predecessor { end: it.end, starts_on: 0, is_used: false });
+        Schedule { meter, now: self.now, predecessors: earlier.map(predecessor).chain(unused).collect() }
     }
 
     /// Notes a report or adjustment that names `plan`. Without the customer's plan, it may not select its calendar.
@@ -308,12 +317,13 @@ impl Ledger {
             Some(page.ending_cycle).filter(|_| self.now < row.end && !schedule.is_too_late(row.end))
         } else {
             let cycles = page.cycles.iter().copied().filter(|_| page.stage == Stage::Planned);
-            cycles.rev().find(|&cycle| schedule.possible_ends(cycle, page.slack.min(HOUR)).into_iter().any(is_near))
+            cycles.rev().find(|&cycle| schedule.possible_ends(cycle, page.slack).into_iter().any(is_near))
         };
         findings.require(Sentence::BillingDayIsKept, cycle.is_some(), || {
             format!("{row} until {}, but the ledger has {}", row.json["end"], calendar::format(planned))
         });
         let page = &mut self.pages[number];
+        page.forecast = (!page.period.is_used).then_some(row.end);
         if page.period.is_used {
             (page.key.end, page.stage, page.slack) = (row.end, Stage::Running, slack);
             page.ending_cycle = cycle.unwrap_or(page.ending_cycle);
@@ -323,7 +333,9 @@ impl Ledger {
     /// Lets time pass, in which deals and reservations expire and periods end.
     pub fn pass(&mut self, date: Date) {
         for number in std::mem::take(&mut self.open) {
-            let Page { ref key, meter, .. } = self.pages[number];
+            let Page { ref key, meter, forecast, .. } = self.pages[number];
+            self.passed_forecasts
+                .extend(forecast.filter(|&end| end <= date).map(|end| PeriodKey { end, ..key.clone() }));
             if date < key.end {
                 self.open.push(number);
                 continue;
@@ -348,7 +360,7 @@ impl Ledger {
         }
     }
 
-    /// Changes the date while no time passes. A step back must be longer than a day. `shown` is listed afterwards.
+    /// Changes the date while no time passes. A step back must be longer than a day. `shown` is listed afterwards, open or ended.
     pub fn leap(&mut self, date: Date, shown: &[Row]) {
         let step = date - self.now;
         let expiries = self.reservations.iter_mut().map(|reservation| &mut reservation.expires);
@@ -360,6 +372,9 @@ impl Ledger {
             // A period that has moved back may return with the date.
             for &number in &self.open {
                 let Page { key, period, former_end, .. } = &mut self.pages[number];
+                if shown.iter().any(|row| key.names(row)) {
+                    continue;
+                }
                 let has_returned = |row: &&Row| Some(row.end) == *former_end && Figures::of(row) == period.figures;
                 if let Some(row) = shown.iter().filter(has_returned).find(|row| key.is_of(&row.org, &row.name)) {
                     key.end = row.end;

@@ -247,7 +247,8 @@ impl Period {
             // The percentages of a balance start at its latest top-up.
             (row.left() + row.reserved) * 100 <= (100 - threshold) * (row.limit + row.granted).max(0)
         } else {
-            row.used * 100 >= threshold * (plan_limit + row.granted) && (row.used > 0 || row.left() < 0)
+            let is_in_debt = row.left() < 0 || (row.left() == 0 && plan_limit + row.granted < 0);
+            row.used * 100 >= threshold * (plan_limit + row.granted) && (row.used > 0 || is_in_debt)
         };
         findings.require(Sentence::EventIsTrue, is_true, || {
             format!("{threshold} % is announced under a plan of {plan_limit}, and {row}")

@@ -30,8 +30,8 @@ impl Schedule {
         if self.is_between_zones(cycle, end) { self.meter.end(cycle, end) } else { end }
     }
 
-    /// The ends that a period may have if it begins under `cycle`. An estimate that misses a change of the clocks is off by
-    /// `drift`, so near a boundary it may choose the period on the other side.
+    /// The ends that a period may have if it begins under `cycle`. An estimate that misses a change of the clocks or of the time
+    /// zone is off by `drift`, so near a boundary it may choose the period on the other side.
     pub fn possible_ends(&self, cycle: Cycle, drift: i64) -> Vec<Date> {
         let mut ends = [-drift, 0, drift].map(|shift| self.meter.end(cycle, self.now + shift)).to_vec();
         for predecessor in &self.predecessors {

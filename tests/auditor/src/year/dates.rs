@@ -1,7 +1,7 @@
 //! Time that passes, and dates that leap.
 
 use super::Year;
-use crate::api::OLD_LEVEL;
+use crate::api::{OLD_LEVEL, Span};
 use crate::calendar::{self, DAY, Date, HOUR, NEVER};
 use crate::ledger::Org;
 use crate::price_list::Meter;
@@ -91,7 +91,11 @@ impl Year {
         }
         self.api.set_date(date);
         self.shown = self.api.open_rows("");
-        self.ledger.leap(date, &self.shown);
+        let mut rows = self.shown.clone();
+        if seconds > 0 {
+            rows.extend(self.api.statement(&Span { after: self.ledger.now, by: date, name: None }).rows);
+        }
+        self.ledger.leap(date, &rows);
         self.leaped_to = date;
         self.audit_shown(false);
     }
@@ -103,6 +107,11 @@ impl Year {
         self.note("the date goes back by an hour");
         self.api.set_date(self.ledger.now - HOUR);
         self.ledger.expect_estimates();
+        let cycle = self.ledger.price_list.cycle;
+        if self.ledger.now - HOUR < cycle.month_start(self.ledger.now, 0) {
+            // The estimated end of the new month may lie in the one after it.
+            self.quiet_from = self.quiet_from.max(cycle.month_end(self.ledger.now) + HOUR);
+        }
         self.send_usage(&Usage::monthly(org, Call::Report, None, Amount::Units(7)));
         self.api.set_date(self.api.date() + HOUR);
         self.note("the date is right again");

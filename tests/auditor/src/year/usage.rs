@@ -75,6 +75,10 @@ impl Year {
         if !self.findings.has(Sentence::BilledOnce) {
             self.audit_decision(&usage, &demands, &response);
         }
+        // A denial creates no account, so without one nothing has noted its plan.
+        if !admitted && !self.shown.iter().any(|row| row.org == org && !row.retired) {
+            self.ledger.set_plan(org, former_plan);
+        }
     }
 
     fn send_exempt(&mut self, usage: &Usage, plan: Option<Plan>) {
