@@ -379,8 +379,26 @@ fn correction_upwards_leaves_later_charges_the_room_that_they_have_taken() {
 }
 
 #[test]
+fn correction_upwards_that_is_undone_covers_nothing_of_an_earlier_one() {
+    let mut world = world(price_list(true));
+    assert!(world.admits(&pro(8500)) && world.correct(8415).admits(&free(90)));
+    assert_eq!(world.correct(17_010).row().limit, 8500);
+    assert_eq!((world.correct(8505).row().limit, world.row().overage()), (8415, 90));
+}
+
+#[test]
+fn correction_upwards_after_an_upgrade_brings_back_no_overage() {
+    for (is_upgraded_first, overage) in [(true, 1400), (false, 200)] {
+        let mut world = world(price_list(true));
+        assert!(world.admits(&free(2400)));
+        world.switch_to(if is_upgraded_first { "pro" } else { "free" }).correct(1200);
+        assert_eq!(world.switch_to("pro").correct(2400).switch_to("free").row().overage(), overage);
+    }
+}
+
+#[test]
 fn charge_between_a_correction_and_its_undoing_moves_the_overage_by_at_most_its_amount() {
-    for (first, between, overage) in [(free(5000), pro(1), 3999), (pro(5000), free(1), 0)] {
+    for (first, between, overage) in [(free(5000), free(1), 4001), (pro(5000), free(1), 0)] {
         let mut world = world(price_list(true));
         assert!(world.admits(&first) && world.correct(0).admits(&between));
         assert_eq!(world.correct(5001).switch_to("free").row().overage(), overage);

@@ -55,8 +55,9 @@ impl Covered {
 struct Cut {
     covered: Covered,
     uncovered: u64,
-    /// The period's total before the correction.
+    /// The period's total before the correction, and the plan that applied.
     total_before: u128,
+    plan: u64,
 }
 
 impl Cut {
@@ -80,6 +81,14 @@ impl Cut {
     }
 }
 
+/// A correction upwards that has covered something again. One that undoes it must take that back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Raise {
+    covered_before: u64,
+    total_before: u128,
+    total_after: u128,
+}
+
 /// The methods take the period's `total`. The *current* stint, which has the latest charge, has all of it that lies nowhere
 /// else. So a charge under an unchanged plan changes nothing here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +97,8 @@ pub(crate) struct Cover {
     covered: Covered,
     /// By the latest downward correction.
     cut: Cut,
+    /// Only if it is the latest correction.
+    raise: Option<Raise>,
     /// All stints but the current one, in the order in which they count.
     others: Vec<Stint>,
     /// How many of the `others` precede the current stint. Usually all do.
@@ -210,32 +221,42 @@ impl Cover {
     }
 
     /// The same for a correction, which may be a mistake. So each stint remembers what it has lost.
-    pub fn correct_downwards(&mut self, amount: u128, total: u128, open: PeriodCharges<'_>) {
+    pub fn correct_downwards(&mut self, amount: u128, plan: u64, total: u128, open: PeriodCharges<'_>) {
         let (mut stints, before, total_before) = (self.with_reservations(total, open), self.covered, total);
         let (rest, total) = (self.lower(amount, total, open), total.saturating_sub(amount));
+        if let Some(undone) = self.raise.take().filter(|it| (it.total_before, it.total_after) == (total, total_before))
+        {
+            self.covered.amount = self.covered.amount.min(undone.covered_before);
+        }
         for ((stint, _), lowered) in stints.iter_mut().zip(self.stints(total)) {
             *stint = Stint { cut: stint.total.saturating_sub(lowered.total), ..lowered };
         }
         self.set_stints(&stints, self.current_position, total);
         let covered = Covered { amount: before.amount - self.covered.amount, plan: before.plan };
-        self.cut = Cut { covered, uncovered: saturated(rest).saturating_sub(covered.amount), total_before };
+        self.cut = Cut { covered, uncovered: saturated(rest).saturating_sub(covered.amount), total_before, plan };
     }
 
     /// Prepares for a correction that adds this amount to the total. What undoes the latest one downwards returns to its place
     /// among the open reservations, and the rest counts under this plan. If the total has grown meanwhile, later charges may have
-    /// taken that place. They keep it, or the correction would make overage of what a plan has included.
+    /// taken that place. They keep it, or the correction would make overage of what a plan has included. For the same reason, it
+    /// brings back no overage under a higher plan than that of the correction downwards.
     pub fn correct_upwards(&mut self, amount: u128, plan: u64, total: u128, open: PeriodCharges<'_>) {
         let mut stints = self.with_reservations(total, open);
         self.reduce_first(&mut stints, usize::MAX);
         let growth = self.cut.growth(&stints, total);
-        if growth > 0 {
+        let is_in_place = growth == 0 && plan <= self.cut.plan;
+        if !is_in_place {
             self.gather_cuts(&mut stints);
         }
         let covered = self.cut.covered.amount.min(saturated(amount));
-        let uncovered = self.cut.uncovered.saturating_sub(growth).min(saturated(amount) - covered);
+        let overage = if plan <= self.cut.plan { self.cut.uncovered.saturating_sub(growth) } else { 0 };
+        let uncovered = overage.min(saturated(amount) - covered);
         self.cut.covered.amount -= covered;
         self.cut.uncovered -= uncovered;
-        if growth == 0 {
+        let covered_before = stints.iter().map(|(stint, _)| *stint).fold(self.covered, Covered::with).amount;
+        let raise = Raise { covered_before, total_before: total, total_after: total.saturating_add(amount) };
+        self.raise = (covered > 0).then_some(raise);
+        if is_in_place {
             self.covered = self.covered.with(Stint::settled(self.cut.covered.plan, covered.into()));
         } else if covered > 0 {
             let position = stints::place(&mut stints, plan.max(self.cut.covered.plan), self.covered);

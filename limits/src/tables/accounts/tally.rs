@@ -141,7 +141,7 @@ impl Tally {
         if self.end > 0 && before != after {
             let cover = self.cover.get_or_insert_with(|| Box::new(Cover::of_plan(self.limit)));
             if after < before {
-                cover.correct_downwards(before - after, self.total, open);
+                cover.correct_downwards(before - after, self.limit, self.total, open);
             } else {
                 cover.correct_upwards(after - before, self.limit, self.total, open);
             }

@@ -33,6 +33,14 @@ struct Cover {
     highest: u64,
 }
 
+/// How things were before a correction upwards, and what it has added.
+#[derive(Clone, Copy, Debug)]
+struct BeforeRaise {
+    covered: u64,
+    total: u64,
+    amount: u64,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Amounts {
     pub plan: Plan,
@@ -48,6 +56,10 @@ pub struct Amounts {
     cut_uncovered: u64,
     /// The total that this correction has left, with what has undone it since.
     total_after_cut: u64,
+    /// The plan under which it was made.
+    plan_at_cut: u64,
+    /// If the latest correction has covered something again.
+    before_raise: Option<BeforeRaise>,
     stints: Vec<Stint>,
     has_had_many_stints: bool,
 }
@@ -105,13 +117,17 @@ impl Amounts {
         self.cover_with(|stint| stint.settled)
     }
 
+    fn whole_cover(&self) -> Cover {
+        self.cover_with(|stint| stint.settled + stint.reserved.values().sum::<u64>())
+    }
+
     fn limit_by(&self, Cover { covered, highest }: Cover) -> u64 {
         let taken_away = self.granted.min(0).unsigned_abs();
         if self.is_balance { self.plan.limit } else { self.plan.limit.max(highest.min(covered + taken_away)) }
     }
 
     pub fn limit(&self) -> u64 {
-        self.limit_by(self.cover_with(|stint| stint.settled + stint.reserved.values().sum::<u64>()))
+        self.limit_by(self.whole_cover())
     }
 
     /// Negative if it is overdrawn.
@@ -229,27 +245,42 @@ impl Amounts {
     fn correct_downwards(&mut self, amount: u64) {
         let (cover, stints) = (self.cover, self.stints.clone());
         self.give_back(amount);
+        if let Some(before) = self.before_raise.take().filter(|it| (it.amount, it.total) == (amount, self.total())) {
+            self.cover.covered = self.cover.covered.min(before.covered);
+        }
         for (stint, before) in self.stints.iter_mut().zip(stints) {
             stint.cut = before.settled - stint.settled;
         }
         let of_cover = amount - self.stints.iter().map(|stint| stint.cut).sum::<u64>();
         self.cut = Cover { covered: cover.covered - self.cover.covered, ..cover };
         self.cut_uncovered = of_cover.saturating_sub(self.cut.covered);
-        self.total_after_cut = self.total();
+        (self.total_after_cut, self.plan_at_cut) = (self.total(), self.plan.limit);
     }
 
-    /// First puts back what the latest correction downwards has taken, each amount in its place unless the total has grown.
+    /// First puts back what the latest correction downwards has taken, each amount in its place unless the total or the plan has grown.
     fn correct_upwards(&mut self, amount: u64) {
         self.sum_up_stints(0);
         let growth = self.total().saturating_sub(self.total_after_cut);
-        let rest = if growth == 0 { self.undo_in_place(amount) } else { self.undo_after_growth(amount, growth) };
+        let is_upgraded = self.plan.limit > self.plan_at_cut;
+        let rest = if growth == 0 && !is_upgraded {
+            self.undo_in_place(amount)
+        } else {
+            self.undo_after_growth(amount, growth)
+        };
         self.stint_under(self.plan.limit).settled += rest;
         self.used += amount;
         self.total_after_cut += amount - rest;
     }
 
+    /// Must precede putting anything back.
+    fn note_raise(&mut self, amount: u64) {
+        let (covered, total) = (self.whole_cover().covered, self.total());
+        self.before_raise = (self.cut.covered > 0).then_some(BeforeRaise { covered, total, amount });
+    }
+
     /// Returns the part of the amount that undoes nothing.
     fn undo_in_place(&mut self, amount: u64) -> u64 {
+        self.note_raise(amount);
         let mut rest = amount;
         let mut restore = |cut: &mut u64| {
             let restored = rest.min(*cut);
@@ -264,7 +295,7 @@ impl Amounts {
         rest
     }
 
-    /// The same if later charges may have taken the room. They keep it.
+    /// The same if later charges may have taken the room. They keep it. No overage returns under a higher plan.
     fn undo_after_growth(&mut self, amount: u64, growth: u64) -> u64 {
         let mut cover = self.cover;
         for stint in std::mem::take(&mut self.stints) {
@@ -272,8 +303,10 @@ impl Amounts {
             self.take_over_cut(&stint, cover);
             self.stints.push(Stint { cut: 0, ..stint });
         }
+        self.note_raise(amount);
         let covered = self.cut.covered.min(amount);
-        let uncovered = self.cut_uncovered.saturating_sub(growth).min(amount - covered);
+        let overage = if self.plan.limit > self.plan_at_cut { 0 } else { self.cut_uncovered.saturating_sub(growth) };
+        let uncovered = overage.min(amount - covered);
         self.cut.covered -= covered;
         self.cut_uncovered -= uncovered;
         if covered > 0 {

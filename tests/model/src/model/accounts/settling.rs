@@ -194,6 +194,8 @@ impl Accounts {
         for (id, mut parts) in std::mem::take(&mut self.reservations) {
             for part in parts.iter_mut().filter(|part| part.refunds_on_expiry && model.expired.contains(&id)) {
                 match part.serial {
+                    // Giving back nothing is no change of the period.
+                    Some(_) if part.amount == 0 => {}
                     Some(serial) => self.free(part.counter, serial, id),
                     None if part.is_refunded => {}
                     None => part.unrefunded = self.expire_earlier(model, part)?,
