@@ -105,9 +105,14 @@ fn follow_books(state: &ReplicatedState, statements: &mut Statements, policy: Po
     for surveyed in SurveyedBook::all_of(policy, row) {
         let book = surveyed.book;
         surveyed.precede_change(stays(book), state, statements);
-        let was_closed = book.closes_at().is_some_and(|date| date <= clock.peak());
-        if was_closed && !stays(book) && state.table.row(policy).is_some() && has_counters(state, policy, &book.name) {
-            statements.survey.start(surveyed.key(SurveyJob::RemoveBilled), clock.today.seconds());
+        if let Some(closed) = book.closings().map(|closing| closing.date).filter(|date| *date <= clock.peak()).max()
+            && !stays(book)
+            && state.table.row(policy).is_some()
+            && has_counters(state, policy, &book.name)
+        {
+            // Only a limit that has returned counts the periods that began after its closing.
+            let billed_before = if book.closes_at() == Some(closed) { u64::MAX } else { closed };
+            statements.survey.start(surveyed.key(SurveyJob::RemoveBilled), billed_before);
         }
     }
     statements.collapse(policy, row, clock, stays);

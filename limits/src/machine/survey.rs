@@ -52,7 +52,8 @@ pub(super) fn remove_billed(state: &mut ReplicatedState, charge: &Charge) {
 }
 
 fn is_billed(statements: &Statements, policy: PolicyId, account: &Account) -> bool {
-    statements.survey.task(SurveyKey { policy, book: account.book_number(), job: SurveyJob::RemoveBilled }).is_some()
+    let task = statements.survey.task(SurveyKey { policy, book: account.book_number(), job: SurveyJob::RemoveBilled });
+    task.is_some_and(|task| account.newest().start < task.began)
 }
 
 /// [`SurveyJob::NoteEarlier`] for one account.

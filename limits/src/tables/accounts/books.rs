@@ -182,6 +182,15 @@ impl Book {
         Self { is_current: true, retirements: Retirements { earlier, ..Retirements::default() }, ..self }
     }
 
+    /// The book once its policy lacks the field `accounts`. It outlasts the calendar period that its last closing has cut, or the
+    /// counters would count again what was billed then.
+    fn without_accounts(self, keep_ns: u64, time: EditTime) -> Self {
+        let until = self.until.unwrap_or(time.now.after(keep_ns));
+        let cut = self.retirements.earlier.last().zip(self.calendar.as_ref()).filter(|_| keep_ns > 0);
+        let cut_ends = cut.map(|(closing, calendar)| time.time_of(closing.date + calendar.period.longest_seconds()));
+        Self { until: Some(cut_ends.map_or(until, |end| end.max(until))), ..self }
+    }
+
     /// From its opening until its `keepUseFor` is over.
     fn life_ns(&self) -> Option<u64> {
         self.retirements.use_ends.or(self.until).map(|end| end.0.saturating_sub(self.since.0))
@@ -245,7 +254,7 @@ impl Books {
             let known = others.extract_if(.., |book| book.is_of(limit, &policy.count_by)).next();
             let known = known.map(|book| book.returned(time));
             let Some(options) = &policy.options.accounts else {
-                books.extend(known.map(|book| Book { until: book.until.or(Some(now.after(keep_ns))), ..book }));
+                books.extend(known.map(|book| book.without_accounts(keep_ns, time)));
                 continue;
             };
             books.push(Book {

@@ -43,7 +43,7 @@ struct SurveyPosition {
 pub(crate) struct SurveyTask {
     /// It ends before this position.
     goal: SurveyPosition,
-    /// The date of its start, in seconds like the next.
+    /// The date of its start, in seconds like the next. For [`SurveyJob::RemoveBilled`], the date from which periods are not billed.
     pub began: u64,
     /// The earliest end among the periods that it has found.
     pub first_end: u64,

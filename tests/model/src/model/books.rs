@@ -68,6 +68,14 @@ impl Book {
     }
 }
 
+fn longest_ns(period: Period) -> u64 {
+    match period {
+        Period::Month => 31 * 86_400 * SECOND,
+        Period::Year => 366 * 86_400 * SECOND,
+        Period::Minute | Period::Hour | Period::Day | Period::Week => period.nominal_ns(),
+    }
+}
+
 impl Model {
     /// Must precede the change of `policies`.
     pub(super) fn change_books(&mut self, id: PolicyId, new: &Policy) {
@@ -78,10 +86,15 @@ impl Model {
             if new.options.accounts.is_some() {
                 self.books.entry(book.clone()).or_default();
             }
+            let today_ns = self.today_ns();
             let Some(life) = self.books.get_mut(&book) else { continue };
             life.closed_at.extend(life.closes_at.take().filter(|date| *date <= self.latest_date));
             life.is_retired = false;
-            life.until = new.options.accounts.is_none().then(|| life.until.unwrap_or(self.now + keep_ns));
+            // A plain counter must not count what was billed at a closing.
+            let cut = life.closed_at.last().zip(book.period).filter(|_| keep_ns > 0);
+            let cut_for = cut.map_or(0, |(date, period)| (date * SECOND + longest_ns(period)).saturating_sub(today_ns));
+            let until = life.until.unwrap_or(self.now + keep_ns).max(self.now + cut_for);
+            life.until = new.options.accounts.is_none().then_some(until);
         }
         self.end_books();
     }

@@ -72,6 +72,26 @@ fn limit_that_comes_back_takes_over_no_billed_use_before_its_visit() {
 }
 
 #[test]
+fn limit_that_has_come_back_without_accounts_takes_over_no_billed_use() {
+    for keep_use_ns in [None, Some(0)] {
+        let mut world = world(billed(vec![yearly()]));
+        assert!(world.admits(&tokens("a", 700)) && world.admits(&tokens("b", 700)));
+        world.put(billed(vec![renamed(yearly())]));
+        world.advance(36 * DAY).put(billed(vec![yearly()]));
+        assert!(world.admits(&tokens("b", 5)));
+        world.put(Policy {
+            options: PolicyOptions { keep_use_ns, ..PolicyOptions::default() },
+            ..plain(vec![yearly()])
+        });
+        world.advance(36 * DAY);
+        assert_eq!(["a", "b"].map(|id| world.remaining(id)), [1000, 995]);
+        world.put(billed(vec![yearly()]));
+        assert!(world.admits(&tokens("a", 1)) && world.admits(&tokens("b", 1)));
+        assert_eq!(["a", "b"].map(|id| world.open(id)), [[(1, 0)], [(6, 0)]]);
+    }
+}
+
+#[test]
 fn only_an_override_for_many_clients_starts_the_pass_when_it_expires() {
     for (is_for_all, policy, starts_pass) in [(false, "p", false), (true, "q", false), (true, "p", true)] {
         let mut world = world(billed(vec![monthly()])).with_clients(600);
