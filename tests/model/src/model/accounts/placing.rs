@@ -211,9 +211,13 @@ impl Accounts {
         }
         for (id, account) in self.all.iter_mut().filter(|(_, account)| !account.is_gone) {
             let newest = account.newest_mut();
+            // If it has ended where it is, an idle period may be listed with its earlier start.
+            let has_stayed = self.listing.has(*id, newest);
             // By the date that has returned, the account may have been idle for long enough to go.
             let is_back = |(date, earlier): &(u64, Period)| {
-                today + 120 > *date && (self.listing.has_start(*id, earlier.start) || self.listing.lacks(*id))
+                today + 120 > *date
+                    && !has_stayed
+                    && (self.listing.has_start(*id, earlier.start) || self.listing.lacks(*id))
             };
             if let Some(at) = newest.before_moves.iter().position(is_back).filter(|_| !newest.has_ended && is_set_ahead)
             {
