@@ -10,7 +10,7 @@ use quorate_harness::client::{Client, HttpResponse};
 use quorate_harness::cluster::{Cluster, Node};
 use serde_json::{Value, json};
 
-use super::dates::daily;
+use super::dates::{FIRST_DAY_ENDS, SECOND_DAY_ENDS, daily};
 
 const DAILY_TOKENS: u64 = 20;
 const FIRST_CREDIT: u64 = 15;
@@ -124,6 +124,13 @@ impl Customer {
 
     pub async fn report(&mut self, gateway: &mut Gateway<'_>, tokens: u64) {
         let answer: Value = gateway.send("/v1/report", &self.body(tokens)).await.expect_status(200).json();
+        // A repeat shows the present figures, so it has those of an unused day if midnight has passed since the charge.
+        let is_of_yesterday =
+            answer["repeated"] == true && day_end(&answer) == SECOND_DAY_ENDS && answer["limits"][0]["used"] == 0;
+        if is_of_yesterday {
+            self.charge(FIRST_DAY_ENDS, tokens);
+            return self.assert_enforced(&answer, 0);
+        }
         self.assert_enforced(&answer, tokens);
         self.charge(&day_end(&answer), tokens);
     }
