@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_limits::{Algorithm, ReservationId};
+use quorate_limits::{Algorithm, Limit, ReservationId};
 
 use super::tally::{Bound, Entry, HIT, Tally};
 use super::terms::{Terms, View};
@@ -156,6 +156,13 @@ impl Counter {
     pub fn may_merge_bins(&mut self, now: u64) {
         if self.algorithm() == Some(Algorithm::SlidingWindow) {
             self.most.entries.iter_mut().for_each(|entry| entry.since.1 = now);
+        }
+    }
+
+    /// Hits under another window reach that of the policy with the precision of the policy's own limit.
+    pub fn allow_precision_of(&mut self, plain: &Limit) {
+        if self.has_mixed_terms() && self.seen.iter().any(|terms| terms.window == plain.window_ns) {
+            self.largest = self.largest.max(plain.limit);
         }
     }
 

@@ -264,6 +264,9 @@ impl Model {
             (if may_skip { 0 } else { hits }, hits),
             request.map(|request| request.id),
         );
+        if let Some(plain) = self.policies[&first.key.0].limits.iter().find(|it| it.name == first.limit.name) {
+            counter.allow_precision_of(plain);
+        }
         if self.is_memory_short {
             counter.may_merge_bins(self.now);
         }
