@@ -1,6 +1,7 @@
 //! Stores the plan that the keys of an account select, after overrides or policies have changed. It writes no events.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 
 use super::{Changed, TermsSource, inherit_keys, load, terms_source};
 use crate::base::date::Date;
@@ -59,11 +60,11 @@ pub(crate) fn store_last_plans(state: &mut ReplicatedState, before: Date) {
         }
         let found = state.table.find(&definition.policy_name());
         let Some((policy, row)) = found.filter(|(_, row)| !row.books.is_empty()) else { continue };
-        let Some(ids) = accounts_of(state, row, &definition) else {
+        let ids = accounts_of(state, row, &definition);
+        if ids.is_none() || may_match_earlier_accounts(row, &definition) {
             concerned.start();
-            continue;
-        };
-        for id in ids {
+        }
+        for id in ids.into_iter().flatten() {
             concerned.enqueue(policy, id);
         }
     }
@@ -94,10 +95,20 @@ fn enqueue_accounts(state: &mut ReplicatedState, definition: &QuotaOverride, is_
     if !row.splits_counters && state.overrides.splits_counters(row) {
         state.terms_pass.doubt(policy);
     }
+    if may_match_earlier_accounts(row, definition) {
+        state.terms_pass.start();
+    }
     for id in ids {
         state.terms_pass.enqueue(policy, id);
     }
     true
+}
+
+/// Whether an override names its client by an address, which may have had other accounts before an edit of `addresses`.
+fn may_match_earlier_accounts(row: &PolicyRow, definition: &QuotaOverride) -> bool {
+    let mut counted = definition.matches.iter().filter(|condition| row.policy.count_by.contains(&condition.key));
+    row.books.all().any(|book| book.revision() != row.revision)
+        && counted.any(|it| matches!(&it.value, ValueMatch::Exact(value) if value.parse::<IpAddr>().is_ok()))
 }
 
 /// The ids of the accounts of the only client that an override can match. `None` if it can match several.
