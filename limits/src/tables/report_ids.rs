@@ -2,7 +2,7 @@
 //!
 //! Ids use the memory that counters leave free, and are not counted as such. So they refuse nothing, and give way to accounts.
 
-mod sorted_set;
+mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
@@ -10,7 +10,7 @@ use std::hash::Hasher;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
-use self::sorted_set::SortedSet;
+use self::queue::IdQueue;
 use crate::base::domain_memory::domain_of;
 use crate::base::time::ClusterTime;
 use crate::log::command::RequestKey;
@@ -36,7 +36,7 @@ pub(crate) enum Remembered {
 }
 
 /// The parts of a [`RequestKey`] that are kept, and when.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ReportId {
     #[serde(with = "postcard::fixint::le")]
     id: u64,
@@ -53,10 +53,6 @@ impl ReportId {
         Self { id: key.id as u64, second, fingerprint: key.fingerprint as u32 }
     }
 
-    fn arrival(self) -> Arrival {
-        Arrival { second: self.second, id: self.id.to_be_bytes() }
-    }
-
     fn digest(self) -> u64 {
         let mut hasher = SipHasher13::new();
         hasher.write_u64(self.id);
@@ -65,21 +61,13 @@ impl ReportId {
     }
 }
 
-/// The order in which ids go. The id is in bytes, so that there is no padding.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Arrival {
-    second: u32,
-    id: [u8; 8],
-}
-
 fn age_seconds(second: u32, now: ClusterTime) -> u64 {
     (now.0 / SECOND_NS).saturating_sub(second.into())
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct DomainIds {
-    by_id: SortedSet<ReportId>,
-    by_age: SortedSet<Arrival>,
+    queue: IdQueue,
     /// The second of the newest id that went early.
     forgotten: Option<u32>,
     /// The wrapping sum of the digests of its ids.
@@ -88,7 +76,7 @@ pub(crate) struct DomainIds {
 
 impl DomainIds {
     pub fn count(&self) -> u64 {
-        self.by_id.len() as u64
+        self.queue.len() as u64
     }
 
     /// How far back it has all ids.
@@ -98,19 +86,18 @@ impl DomainIds {
 
     /// The second of its oldest id. Without ids, it stays as long as its horizon is short.
     fn oldest(&self) -> Option<u32> {
-        self.by_age.first().map(|arrival| arrival.second).or(self.forgotten)
+        self.queue.oldest().map(|report| report.second).or(self.forgotten)
     }
 
     fn insert(&mut self, report: ReportId) {
-        if self.by_age.insert(report.arrival()) && self.by_id.insert(report) {
-            self.sum = self.sum.wrapping_add(report.digest());
-        }
+        self.queue.push(report);
+        self.sum = self.sum.wrapping_add(report.digest());
     }
 
     /// Drops up to `most` ids that have expired, or for which there is no room. Returns their number.
     fn trim(&mut self, room: Room, most: usize, now: ClusterTime) -> usize {
         let mut dropped = 0;
-        while let Some(oldest) = self.by_age.first().filter(|_| dropped < most) {
+        while let Some(oldest) = self.queue.oldest().filter(|_| dropped < most) {
             let age = age_seconds(oldest.second, now);
             if age < KEPT_SECONDS {
                 if self.count() <= if age < YOUNG_SECONDS { room.with_young } else { room.usual } {
@@ -118,11 +105,8 @@ impl DomainIds {
                 }
                 self.forgotten = Some(oldest.second);
             }
-            self.by_age.remove(oldest);
-            let first = ReportId { id: u64::from_be_bytes(oldest.id), second: oldest.second, fingerprint: 0 };
-            let report = self.by_id.starting_at(first).next().unwrap_or(first);
-            self.by_id.remove(report);
-            (self.sum, dropped) = (self.sum.wrapping_sub(report.digest()), dropped + 1);
+            self.queue.drop_oldest();
+            (self.sum, dropped) = (self.sum.wrapping_sub(oldest.digest()), dropped + 1);
         }
         self.forgotten = self.forgotten.filter(|second| age_seconds(*second, now) < KEPT_SECONDS);
         dropped
@@ -153,7 +137,7 @@ pub(crate) struct StoredReportIds(BTreeMap<u64, StoredDomainIds>);
 #[derive(Serialize, Deserialize)]
 struct StoredDomainIds {
     forgotten: Option<u32>,
-    ids: SortedSet<ReportId>,
+    ids: IdQueue,
 }
 
 impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
@@ -173,9 +157,7 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
             return None;
         }
         let (wanted, mut found) = (ReportId::of(key, now), None);
-        let from_id =
-            self.of_domain(domain_of(key.id))?.by_id.starting_at(ReportId { id: wanted.id, ..ReportId::default() });
-        for earlier in from_id.take_while(|earlier| earlier.id == wanted.id) {
+        for earlier in self.of_domain(domain_of(key.id))?.queue.with_id(wanted.id) {
             let age = age_seconds(earlier.second, now);
             if earlier.fingerprint == wanted.fingerprint && age < KEPT_SECONDS {
                 return Some(Remembered::SameReport);
@@ -249,25 +231,17 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
     }
 
     pub fn to_stored(&self) -> StoredReportIds {
-        let stored = |ids: &DomainIds| StoredDomainIds { forgotten: ids.forgotten, ids: ids.by_id.clone() };
+        let stored = |ids: &DomainIds| StoredDomainIds { forgotten: ids.forgotten, ids: ids.queue.clone() };
         StoredReportIds(self.domains.iter().map(|(domain, ids)| (*domain, stored(ids))).collect())
     }
 
-    /// The error says what is inconsistent.
-    pub fn from_stored(stored: StoredReportIds) -> Result<Self, &'static str> {
+    pub fn from_stored(stored: StoredReportIds) -> Self {
         let mut all = Self::default();
-        for (domain, StoredDomainIds { forgotten, ids: by_id }) in stored.0 {
-            let mut arrivals: Vec<_> = by_id.iter().map(ReportId::arrival).collect();
-            arrivals.sort_unstable();
-            if !arrivals.is_sorted_by(|one, next| one < next) {
-                return Err("two reports with one id in the same second");
-            }
-            let sum = by_id.iter().map(ReportId::digest).fold(0, u64::wrapping_add);
-            all.change(domain, |ids| {
-                *ids = DomainIds { by_id, by_age: SortedSet::from_sorted(&arrivals), forgotten, sum }
-            });
+        for (domain, StoredDomainIds { forgotten, ids: queue }) in stored.0 {
+            let sum = queue.iter().map(ReportId::digest).fold(0, u64::wrapping_add);
+            all.change(domain, |ids| *ids = DomainIds { queue, forgotten, sum });
         }
-        Ok(all)
+        all
     }
 }
 
@@ -296,6 +270,6 @@ mod tests {
         ids.insert(key(1, 3), at(21), 0);
         ids.sweep(at(21), 0);
         assert_eq!((known(&ids, 1), known(&ids, 2)), (vec![0, 1, 2, 3], (14..20).collect()));
-        assert_eq!(ReportIds::from_stored(ids.to_stored()), Ok(ids));
+        assert_eq!(ReportIds::from_stored(ids.to_stored()), ids);
     }
 }

@@ -156,7 +156,7 @@ impl Header {
             register,
             events: Events::from_stored(added.accounts.events)?,
             statements: added.invoices.statements,
-            report_ids: ReportIds::from_stored(added.invoices.report_ids)?,
+            report_ids: ReportIds::from_stored(added.invoices.report_ids),
             terms_pass: added.invoices.terms_pass,
             keyspaces: added.exact.keyspaces,
             origin: added.exact.origin,

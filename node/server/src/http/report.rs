@@ -74,20 +74,21 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
 /// The feature level must not choose between them. Nodes learn of a raise at different times, and after 60 s another key is
 /// billed again.
 fn request_keys(doors: &Doors, sender: &Sender, id: &str, report: &CheckBody) -> Vec<RequestKey> {
+    // Reports have ids of their own, so that one can have the id of the check before it. No token has this name.
+    let (sender, rules) = (format!("{}\0report", sender.name()), doors.node.rules());
+    let key = |body: &CheckBody| {
+        rules.request_key(&sender, &report.domain, id, &serde_json::to_vec(body).unwrap_or_default())
+    };
+    if report.descriptors.is_sorted() && report.descriptors.iter().all(|it| it.is_sorted_by_key(|entry| &entry.key)) {
+        return vec![key(report)];
+    }
     let mut sorted = report.clone();
     for entries in &mut sorted.descriptors {
         // A stable sort, because the first entry of a key counts.
         entries.sort_by(|one, other| one.key.cmp(&other.key));
     }
     sorted.descriptors.sort();
-    let mut bodies = vec![&sorted, report];
-    bodies.dedup();
-    // Reports have ids of their own, so that one can have the id of the check before it. No token has this name.
-    let (sender, rules) = (format!("{}\0report", sender.name()), doors.node.rules());
-    let key = |body: &CheckBody| {
-        rules.request_key(&sender, &report.domain, id, &serde_json::to_vec(body).unwrap_or_default())
-    };
-    bodies.into_iter().map(key).collect()
+    vec![key(&sorted), key(report)]
 }
 
 /// Writes a [`ReportAnswer`](quorate_api::http::ReportAnswer).
