@@ -66,6 +66,7 @@ pub use log::encoded::{
     encode_outcomes,
 };
 pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
+pub use log::other_calendars::OtherCalendars;
 pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, PolicyConflict, PolicyOutcome, Repeated,
     ReservationOutcome, Settled, SettledCosts, Total,

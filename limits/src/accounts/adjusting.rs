@@ -11,6 +11,7 @@ use crate::log::accounts::{
 };
 use crate::log::command::CounterId;
 use crate::log::outcome::Outcome;
+use crate::policy::calendar::Calendar;
 use crate::policy::{Algorithm, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{Account, AccountClock, Book, PeriodId, StoredAdjustment};
@@ -44,7 +45,7 @@ pub(crate) fn apply(state: &mut ReplicatedState, command: &AccountCommand) -> Ou
 
 fn verify_and_adjust(state: &mut ReplicatedState, adjust: &Adjust, note: Option<&str>) -> Outcome {
     let outdated = state.decision_context(state.now).outdated_adjustment(adjust);
-    outdated.unwrap_or_else(|| Outcome::Account(adjust_once(state, adjust, note).unwrap_or_else(|refusal| refusal)))
+    outdated.unwrap_or_else(|| adjust_once(state, adjust, note).unwrap_or_else(Outcome::Account))
 }
 
 /// Everything that an adjustment writes.
@@ -54,6 +55,8 @@ struct AdjustmentWrites {
     /// By how much their weight grows.
     growth: u64,
     adjusted: Adjusted,
+    /// See [`OpenAccount::unresolved`].
+    unresolved: Vec<(CounterId, Calendar)>,
 }
 
 /// The account that an adjustment names.
@@ -66,11 +69,7 @@ struct Adjusted {
 }
 
 /// An error has changed nothing.
-fn adjust_once(
-    state: &mut ReplicatedState,
-    adjust: &Adjust,
-    note: Option<&str>,
-) -> Result<AccountOutcome, AccountOutcome> {
+fn adjust_once(state: &mut ReplicatedState, adjust: &Adjust, note: Option<&str>) -> Result<Outcome, AccountOutcome> {
     let policy = adjust.charge.policy;
     // Accounts that outlive the field `accounts` still deny requests, so they must be adjustable.
     let has_accounts = |row: &&PolicyRow| {
@@ -86,7 +85,10 @@ fn adjust_once(
         let (period, before) = (open_period(state, policy, first.account), first.shown.trace.map(|it| it.before));
         return Ok(outcome(state, Booked { period, before, is_repeated: true }));
     }
-    let AdjustmentWrites { accounts, growth, adjusted } = plan_writes(state, row, adjust, entry, note)?;
+    let AdjustmentWrites { accounts, growth, adjusted, unresolved } = plan_writes(state, row, adjust, entry, note)?;
+    if !unresolved.is_empty() {
+        return Ok(state.decision_context(state.now).ask_for_calendars(unresolved));
+    }
     let existing = load(state, policy, adjusted.id).map(|(account, _)| account);
     if !has_room_for_adjustment(state, policy, existing.as_ref(), growth + adjusted.record.weight()) {
         state.fast_sweep_steps = state.counters.round_steps();
@@ -110,11 +112,12 @@ fn adjust_once(
     Ok(outcome(state, Booked { period, before: adjusted.before, is_repeated: false }))
 }
 
-fn outcome(state: &ReplicatedState, booked: Booked) -> AccountOutcome {
-    if state.level.traces_adjustments() {
-        return AccountOutcome::Booked(Box::new(booked));
-    }
-    AccountOutcome::Adjusted { period: booked.period.map(Box::new), is_repeated: booked.is_repeated }
+fn outcome(state: &ReplicatedState, booked: Booked) -> Outcome {
+    Outcome::Account(if state.level.traces_adjustments() {
+        AccountOutcome::Booked(Box::new(booked))
+    } else {
+        AccountOutcome::Adjusted { period: booked.period.map(Box::new), is_repeated: booked.is_repeated }
+    })
 }
 
 /// A client gets the accounts of all limits together, and all of them get the adjustment's keys. `entry` is where the adjustment
@@ -127,11 +130,14 @@ fn plan_writes(
     note: Option<&str>,
 ) -> Result<AdjustmentWrites, AccountOutcome> {
     let (context, charge) = (state.decision_context(state.now), &adjust.charge);
-    let (mut accounts, mut growth, mut adjusted) = (Vec::new(), 0, None);
+    let (mut accounts, mut growth, mut adjusted, mut unresolved) = (Vec::new(), 0, None, Vec::new());
     for (limit, id) in context.limits_of(row, charge) {
         let target = AccountTarget { row, charge, limit: &limit, id };
         let Some(mut open) = context.open_account(target, Purpose::Adjust) else { continue };
         let OpenAccount { book, novelty, weight, .. } = open;
+        if limit.name == adjust.limit || novelty.is_new_account() {
+            unresolved.extend(open.unresolved.take().map(|calendar| (id, calendar)));
+        }
         let (account, novelty) = if limit.name == adjust.limit {
             adjusted = Some(book_adjustment(state, &mut open.account, book, adjust, entry, note)?);
             (open.account, novelty)
@@ -146,7 +152,7 @@ fn plan_writes(
         growth += account.2.weight().saturating_sub(weight);
         accounts.push((account, novelty));
     }
-    Ok(AdjustmentWrites { accounts, growth, adjusted: adjusted.ok_or(AccountOutcome::NoAccounts)? })
+    Ok(AdjustmentWrites { accounts, growth, adjusted: adjusted.ok_or(AccountOutcome::NoAccounts)?, unresolved })
 }
 
 /// Changes the newest period of an account, and links the adjustment to it.

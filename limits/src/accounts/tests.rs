@@ -120,7 +120,7 @@ impl World {
     }
 
     fn account_command(&mut self, command: AccountCommand) -> AccountOutcome {
-        self.send(vec![Command::Account(command)]).remove(0).try_into().unwrap()
+        self.send_resolved(&Command::Account(command)).try_into().unwrap()
     }
 
     /// Read from a snapshot, so that every test also proves that it is whole.

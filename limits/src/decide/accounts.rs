@@ -110,7 +110,8 @@ impl DecisionContext<'_> {
             let fits_later = before.end > 0 && needed.unsigned_abs() <= before.limit;
             (state.exceeded, state.retry_ns) = (true, if fits_later { state.reset_ns } else { u64::MAX });
         }
-        let spends = purpose == Purpose::Spend || (first.is_some() && charge.terms().is_none());
+        let is_only_for_keys = purpose == Purpose::Ask && first.is_none() && open.has_new_keys && charge.sets_keys();
+        let spends = purpose == Purpose::Spend || (first.is_some() && charge.terms().is_none()) || is_only_for_keys;
         // A shadow policy denies nothing, so what it would deny was spent.
         let value = if state.exceeded && row.policy.enforcement != Enforcement::Shadow {
             None
@@ -119,6 +120,10 @@ impl DecisionContext<'_> {
             if open.novelty != Novelty::None && self.level.has_statements() {
                 let novelty = if first.is_none() { open.novelty } else { Novelty::Period };
                 writes.accounts.follow_ups.push((charge.policy, id, FollowUp::NotePeriod(novelty)));
+            }
+            writes.accounts.only_for_keys.extend(is_only_for_keys.then_some(id));
+            if let Some(calendar) = open.unresolved {
+                writes.accounts.unresolved.push((id, calendar));
             }
             writes.accounts.has_new |= open.novelty.is_new_account();
             if !state.exceeded {

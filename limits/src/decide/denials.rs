@@ -1,7 +1,8 @@
 //! What a denied request changes in accounts. Usually that is nothing, so that any node can repeat the denial without the log.
 //!
 //! It changes them if its client would otherwise be cut off without an event, be shown with keys or a plan that no longer
-//! decide, or not be listed at all because its counter is older than the policy's accounts.
+//! decide, or not be listed at all because its counter is older than the policy's accounts. A client whose accounts are retired
+//! gets new ones if its keys have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +54,7 @@ impl<'a> DecisionContext<'a> {
         for AskedAccount { row, charge, open, demand, is_exceeded } in asked {
             let book = open.book;
             let (mut account, novelty) = if open.novelty.is_new_account() {
-                if !adopted.contains(charge.counters.as_slice()) {
+                if !adopted.contains(charge.counters.as_slice()) || open.unresolved.is_some() {
                     continue;
                 }
                 must_write = true;
@@ -110,13 +111,12 @@ impl<'a> DecisionContext<'a> {
         asked
     }
 
-    /// The counters of each client that gets accounts because one of them is running.
+    /// The counters of each client that gets accounts because one of them is running, or because it has new keys.
     fn adopted_clients<'r>(&self, asked: &[AskedAccount<'r>]) -> BTreeSet<&'r [CounterId]> {
         let (mut adopted, mut taken) = (BTreeSet::new(), BTreeMap::<PolicyId, u64>::new());
         for accounts in asked.chunk_by(|one, other| one.charge.counters == other.charge.counters) {
-            let Some(first) = accounts.iter().find(|it| matches!(it.open.novelty, Novelty::Adoption { .. })) else {
-                continue;
-            };
+            let is_due = |open: &OpenAccount<'_>| open.has_new_keys || matches!(open.novelty, Novelty::Adoption { .. });
+            let Some(first) = accounts.iter().find(|it| is_due(&it.open)) else { continue };
             let new = accounts.iter().map(|it| &it.open).filter(|open| open.novelty.is_new_account());
             let growth = new.map(|open| open.account.clone().store(open.book).weight().saturating_sub(open.weight));
             let (growth, taken) = (growth.sum::<u64>(), taken.entry(first.charge.policy).or_default());

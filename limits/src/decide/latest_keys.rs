@@ -11,9 +11,12 @@ use crate::tables::identity::CounterIdentity;
 use crate::tables::policy_table::PolicyRow;
 
 pub(super) struct LatestKeys {
-    pub keys: AccountKeys,
+    /// `None` if that account does not know them.
+    pub keys: Option<AccountKeys>,
     /// See [`Account::keys_revision`].
     pub revision: u64,
+    /// Whether that account is counted by fewer keys, so that many clients may inherit from it.
+    pub is_shared: bool,
 }
 
 impl DecisionContext<'_> {
@@ -25,11 +28,9 @@ impl DecisionContext<'_> {
         let row = self.table.row(policy).filter(may_be_stale).filter(|_| !book.is_retired());
         let latest = row.and_then(|_| self.latest_keys(policy, book, &account.client_values()));
         let Some(latest) = latest.filter(|latest| latest.revision > account.keys_revision()) else { return false };
-        // They may come from a report that has only left out the plan, which the account still stores.
-        if latest.keys.is_empty() && account.keys().is_none() {
-            return false;
-        }
-        account.set_keys(Some(&latest.keys), self.account_clock());
+        // Empty ones may come from a report that has only left out the plan, which the account still stores.
+        let Some(keys) = latest.keys.filter(|keys| !keys.is_empty() || account.keys().is_some()) else { return false };
+        account.set_keys(Some(&keys), self.account_clock());
         account.set_keys_revision(latest.revision);
         self.drop_keys_without_room(policy, account, book);
         true
@@ -44,7 +45,7 @@ impl DecisionContext<'_> {
         }
     }
 
-    /// Those of the account that got keys last, among the client's accounts in other books. `None` if that does not know them.
+    /// Those of the account that got keys last, among the client's accounts in other books. `None` if there is none.
     /// An account that is counted by further keys is not found, because there may be many.
     pub(super) fn latest_keys(&self, policy: PolicyId, book: &Book, client: &ClientValues) -> Option<LatestKeys> {
         let (row, clock) = (self.table.row(policy).filter(|_| self.level.remembers_terms())?, self.account_clock());
@@ -53,11 +54,16 @@ impl DecisionContext<'_> {
         let accounts = row.books.kept(self.now).filter(|other| other.number != book.number).filter_map(|other| {
             let values: Vec<_> = other.keys.iter().map(value_of).collect::<Option<_>>()?;
             let id = CounterIdentity::of_book(self.secret, &row.policy.name, other).with(&values);
-            Account::read(id, &self.counters.get(id, policy)?, &row.books, clock).map(|(account, _)| account)
+            let (account, _) = Account::read(id, &self.counters.get(id, policy)?, &row.books, clock)?;
+            Some((account, other.keys.len() < book.keys.len()))
         });
-        let latest = accounts.max_by_key(|account| (account.keys_revision(), account.keys().is_some()))?;
+        // An account that had no room for the keys of one request may know fewer than another.
+        let (latest, is_shared) = accounts.max_by_key(|(it, is_shared)| {
+            (it.keys_revision(), it.keys().map(|keys| keys.iter().count()), !is_shared)
+        })?;
         // A key that has joined `countBy` would hide the client's own value.
-        let keys = AccountKeys::of(latest.keys()?.iter().filter(|(key, _)| !row.policy.counts_each_value(key)))?;
-        Some(LatestKeys { keys, revision: latest.keys_revision() })
+        let is_remembered = |(key, _): &(&str, &str)| !row.policy.counts_each_value(key);
+        let keys = latest.keys().and_then(|keys| AccountKeys::of(keys.iter().filter(is_remembered)));
+        Some(LatestKeys { keys, revision: latest.keys_revision(), is_shared })
     }
 }

@@ -138,6 +138,11 @@ impl<'a> DecisionContext<'a> {
             self.retry_after_expiry(charges, limits);
             return Ok(());
         }
+        if !writes.accounts.unresolved.is_empty() {
+            let outcome = self.ask_for_calendars(std::mem::take(&mut writes.accounts.unresolved));
+            writes.clear();
+            return Err(Box::new(outcome));
+        }
         // Most requests charge all their policies once, and need no more memory.
         if uncharged.is_empty() && !writes.list.iter().any(|write| write.repeated || write.growth() > 0) {
             return Ok(());
@@ -169,7 +174,11 @@ impl<'a> DecisionContext<'a> {
     ) -> Decided {
         writes.drop_policies(&uncharged, true);
         let mut left_out = LeftOut::default();
-        if let Some(policy) = self.find_full(charges, writes, &mut left_out) {
+        let mut full = self.find_full(charges, writes, &mut left_out);
+        if full.is_some() && writes.drop_accounts_for_keys() {
+            full = self.find_full(charges, writes, &mut left_out);
+        }
+        if let Some(policy) = full {
             writes.clear();
             return Err(Box::new(Outcome::CountersFull(policy)));
         }

@@ -38,6 +38,8 @@ struct NewAccount {
     account: Account,
     /// The calendar that inherited keys select, if it is not the request's own.
     other_calendar: Option<Calendar>,
+    /// See [`OpenAccount::has_new_keys`].
+    has_new_keys: bool,
 }
 
 /// An account whose newest period is the one that a request charges.
@@ -47,6 +49,12 @@ pub(crate) struct OpenAccount<'a> {
     pub novelty: Novelty,
     /// The weight of the counter that is stored under its id; 0 if there is none.
     pub weight: u64,
+    /// Whether it is new, and has other keys than the client's latest account. It is then stored even without a charge if there is room,
+    /// because that account may be retired, and so unable to take them.
+    pub has_new_keys: bool,
+    /// The calendar of a period that it has just begun, if the request [lacks its bounds](crate::OtherCalendars). That period must
+    /// not be stored.
+    pub unresolved: Option<Calendar>,
 }
 
 impl<'a> DecisionContext<'a> {
@@ -82,19 +90,18 @@ impl<'a> DecisionContext<'a> {
         let Some((mut account, _)) = stored.as_ref().and_then(|value| Account::read(id, value, &row.books, clock))
         else {
             row.policy.options.accounts.as_ref()?;
-            let NewAccount { mut account, other_calendar } = self.new_account(target, book, purpose);
+            let NewAccount { mut account, other_calendar, has_new_keys } = self.new_account(target, book, purpose);
+            let brought = other_calendar.as_ref().and_then(|it| Some((it, charge.other_period(it, clock.today)?)));
             if let Some(own) = &limit.calendar {
-                let (calendar, present) = (other_calendar.as_ref(), present?);
-                let present = calendar.map_or(present, |it| it.bounds_at_offset_of(own, present.end, clock.today));
-                self.begin_account(&mut account, book, (limit, calendar.unwrap_or(own)), present, stored.as_ref());
-                if calendar.is_some() {
-                    account.mark_end_estimated();
-                }
+                let (calendar, present) = brought.unwrap_or((own, present?));
+                self.begin_account(&mut account, book, (limit, calendar), present, stored.as_ref());
             }
+            let is_resolved = brought.is_some();
+            let unresolved = other_calendar.filter(|_| !is_resolved);
             let adopted = stored.as_ref().filter(|_| account.newest().total > 0);
             let end = adopted.map(|counter| calendar_window::end_seconds(calendar_window::end_of(counter)));
             let novelty = end.map_or(Novelty::Account, |end| Novelty::Adoption { end });
-            return Some(OpenAccount { account, book, novelty, weight });
+            return Some(OpenAccount { account, book, novelty, weight, has_new_keys, unresolved });
         };
         let (number, end) = (account.newest().number, account.newest().end);
         if merges_keys(charge, purpose) {
@@ -102,19 +109,16 @@ impl<'a> DecisionContext<'a> {
         }
         let is_merged = take_keys(&mut account, row, charge, purpose, clock);
         let terms = is_merged.then(|| self.terms_source(row).resolve(&account, book));
+        let mut unresolved = None;
         if let Some(own) = &limit.calendar {
             let other = terms.as_ref().and_then(|terms| other_calendar(terms, own, &account));
             let calendar = other.as_ref().unwrap_or(own);
+            let exact = other.as_ref().map_or(present, |other| charge.other_period(other, clock.today));
             let is_selected = terms.as_ref().is_some_and(|terms| terms.selection.is_some());
-            let present = match present {
-                Some(present) if other.is_none() => (present, true),
-                // The account's end is by a calendar that no longer applies, so it says nothing about the next one.
-                Some(present) if is_selected && !account.is_by(calendar) => {
-                    (calendar.bounds_at_offset_of(own, present.end, clock.today), false)
-                }
-                _ => (account.estimate_period(calendar, clock), false),
-            };
-            account.enter(present, calendar, book, clock);
+            let lacks_bounds = is_selected && exact.is_none() && account.has_ended(clock);
+            let present = exact.unwrap_or_else(|| account.estimate_period(calendar, clock));
+            account.enter((present, exact.is_some()), calendar, book, clock);
+            unresolved = other.filter(|_| lacks_bounds);
         }
         let novelty = match account.newest() {
             newest if newest.number != number => Novelty::Period,
@@ -130,7 +134,7 @@ impl<'a> DecisionContext<'a> {
             account.set_plan(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), clock);
         }
         self.drop_keys_without_room(charge.policy, &mut account, book);
-        Some(OpenAccount { account, book, novelty, weight })
+        Some(OpenAccount { account, book, novelty, weight, has_new_keys: false, unresolved })
     }
 
     /// For a report or an adjustment, it takes the keys that these lack from the [latest](super::latest_keys) account of its client.
@@ -139,11 +143,12 @@ impl<'a> DecisionContext<'a> {
         let (nobody, clock, source) = (ClientValues::default(), self.account_clock(), self.terms_source(row));
         let client = charge.resolved.spending.as_ref().map_or(&nobody, |spending| &spending.client);
         let (mut keys, mut selection) = (charge.terms().and_then(|terms| terms.keys.clone()), None);
+        let latest = charge.terms().and_then(|_| self.latest_keys(charge.policy, book, client));
         if merges_keys(charge, purpose)
             && let Some(own) = &keys
-            && let Some(latest) = self.latest_keys(charge.policy, book, client)
+            && let Some(latest) = latest.as_ref().and_then(|latest| latest.keys.as_ref())
         {
-            keys = own.merged_with(&latest.keys);
+            keys = own.merged_with(latest);
             selection = keys.as_ref().and_then(|keys| source.select(book, client, keys));
         }
         let selected = selection.as_ref().map_or(limit, |selection| &selection.limit);
@@ -157,7 +162,9 @@ impl<'a> DecisionContext<'a> {
             }
         }
         let other_calendar = selected.calendar.as_ref().filter(|_| selected.calendar != limit.calendar).cloned();
-        NewAccount { account, other_calendar }
+        // Otherwise denied requests could create any number of accounts.
+        let has_new_keys = latest.is_some_and(|latest| !latest.is_shared && latest.keys != keys);
+        NewAccount { account, other_calendar, has_new_keys }
     }
 
     /// Gives a new account its first period. It takes over what the `stored` counter has counted in that.
@@ -226,7 +233,7 @@ fn take_keys(
     merged.is_some_and(|merged| merged != *own || purpose == Purpose::Adjust)
 }
 
-/// The calendar of an account with these terms, if it is not the request's `own`. Apply cannot compute its exact periods.
+/// The calendar of an account with these terms, if it is not the request's `own`.
 fn other_calendar(terms: &AccountTerms, own: &Calendar, account: &Account) -> Option<Calendar> {
     match &terms.selection {
         Some(selection) => selection.limit.calendar.as_ref().filter(|calendar| *calendar != own).cloned(),

@@ -2,9 +2,11 @@
 
 use super::DecisionContext;
 use crate::log::accounts::Adjust;
-use crate::log::command::Charge;
+use crate::log::command::{Charge, CounterId};
+use crate::log::other_calendars::OtherCalendars;
 use crate::log::outcome::Outcome;
 use crate::policy::Enforcement;
+use crate::policy::calendar::Calendar;
 use crate::policy::quota_override::Overridden;
 use crate::tables::policy_table::PolicyRow;
 
@@ -56,6 +58,13 @@ impl<'a> DecisionContext<'a> {
         let Some(row) = row.filter(|_| !self.table.is_kept(charge.policy)) else { return Some(Outcome::Rematch) };
         let without_date = || self.awaits_date(row, charge).then_some(Outcome::OtherDate(None));
         self.other_override(row, charge).or_else(without_date).or_else(|| self.other_date(row, charge))
+    }
+
+    /// The outcome of a request that would begin periods of these accounts, and lacks their bounds.
+    #[cold]
+    pub fn ask_for_calendars(&self, unresolved: Vec<(CounterId, Calendar)>) -> Outcome {
+        let (date, by_account) = (self.account_clock().today, unresolved.into_iter().collect());
+        Outcome::OtherCalendars(Box::new(OtherCalendars { date, by_account }))
     }
 
     fn other_override(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {

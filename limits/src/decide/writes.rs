@@ -8,6 +8,7 @@ use super::novelty::Novelty;
 use crate::base::key_positions::KeyPositions;
 use crate::base::step_count;
 use crate::log::command::CounterId;
+use crate::policy::calendar::Calendar;
 use crate::policy::{Algorithm, PolicyId};
 use crate::tables::accounts::PeriodId;
 use crate::tables::algorithm::{CounterLayout, CounterValue};
@@ -58,6 +59,10 @@ pub(crate) struct AccountWrites {
     pub has_new: bool,
     /// Each with its account. They share a list, so that decisions without accounts check only one.
     pub follow_ups: Vec<(PolicyId, CounterId, FollowUp)>,
+    /// The accounts that would begin a period of a calendar whose bounds the request lacks.
+    pub unresolved: Vec<(CounterId, Calendar)>,
+    /// The new accounts that are written only because they have [new keys](super::OpenAccount::has_new_keys).
+    pub only_for_keys: Vec<CounterId>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +106,10 @@ impl Writes {
         }
         self.accounts.has_new = false;
         self.accounts.follow_ups.clear();
+        self.accounts.only_for_keys.clear();
+        if !self.accounts.unresolved.is_empty() {
+            self.accounts.unresolved.clear();
+        }
     }
 
     /// Makes the changes, and removes the writes.
@@ -178,6 +187,15 @@ impl Writes {
             }
         }
         self.squeezed = !policies.is_empty();
+    }
+
+    /// Leaves out the accounts that are written only for their keys. Returns whether there were any.
+    pub(super) fn drop_accounts_for_keys(&mut self) -> bool {
+        let ids: BTreeSet<_> = self.accounts.only_for_keys.drain(..).collect();
+        for write in self.list.iter_mut().filter(|write| ids.contains(&write.id) && write.hits == 0) {
+            write.charged = None;
+        }
+        !ids.is_empty()
     }
 
     /// Leaves all counters of these policies unchanged, or all but their accounts.

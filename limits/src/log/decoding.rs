@@ -162,7 +162,8 @@ fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard:
     spending.is_report = take_or_default(bytes)?;
     spending.client = take(bytes)?;
     let (keys, lead) = (take_keys(bytes)?, take_or_default(bytes)?);
-    spending.terms = Some(ChargeTerms { keys, lead, repeats_costs: take_or_default(bytes)? });
+    let (repeats_costs, other_periods) = (take_or_default(bytes)?, take_or_default(bytes)?);
+    spending.terms = Some(ChargeTerms { keys, lead, repeats_costs, other_periods });
     Ok(rest)
 }
 
@@ -179,7 +180,7 @@ pub(crate) fn take_keys(bytes: &mut &[u8]) -> postcard::Result<Option<AccountKey
     Ok(Some(AccountKeys::default()))
 }
 
-/// Like [`take`] for a value that usually is its default, which must be encoded as one zero: 0, `false` or `None`.
+/// Like [`take`] for a value that usually is its default, which must be encoded as one zero: 0, `false`, `None` or an empty list.
 #[inline(always)]
 pub(crate) fn take_or_default<T: Default + DeserializeOwned>(bytes: &mut &[u8]) -> postcard::Result<T> {
     if take_kind(bytes, KIND_NONE) { Ok(T::default()) } else { take(bytes) }

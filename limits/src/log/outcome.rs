@@ -13,6 +13,7 @@ use crate::log::accounts::AccountOutcome;
 use crate::log::bindings::BindingOutcome;
 use crate::log::command::ReservationId;
 use crate::log::keys::KeyReply;
+use crate::log::other_calendars::OtherCalendars;
 use crate::log::overrides::OverrideOutcome;
 use crate::policy::staging::StagedOutcome;
 use crate::policy::{Owner, PolicyId, PolicyName};
@@ -45,6 +46,8 @@ pub enum Outcome {
     Key(KeyReply),
     Account(AccountOutcome),
     Bindings(BindingOutcome),
+    /// The request would begin periods whose bounds it lacks. It must bring them. Nothing was charged.
+    OtherCalendars(Box<OtherCalendars>),
 }
 
 /// The maximum number of counters after a command that sets it.

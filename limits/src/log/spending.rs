@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::base::small_vec;
+use crate::policy::calendar::{Bounds, Calendar};
 use crate::policy::long_value;
 
 /// Only a charge with costs, a report or an account has one, so that other policies pay nothing for these.
@@ -33,6 +34,8 @@ pub struct ChargeTerms {
     pub lead: Option<u32>,
     /// Whether an earlier charge brings the request's costs to these accounts, or those of its settlement.
     pub repeats_costs: bool,
+    /// Empty unless apply has asked for [`OtherCalendars`](crate::OtherCalendars).
+    pub other_periods: Box<[(Calendar, Bounds)]>,
 }
 
 /// The keys that a policy's overrides test, with their values, sorted by key. They choose the plan of an account.

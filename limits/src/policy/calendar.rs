@@ -133,19 +133,6 @@ pub fn time_zone_name(name: &str) -> Option<String> {
 }
 
 impl Calendar {
-    /// Estimates the period that contains a date, at the offset from UTC at which a period of the `other` calendar ends at
-    /// `other_end`. It needs no time zone data, so all nodes agree on it.
-    pub(crate) fn bounds_at_offset_of(&self, other: &Self, other_end: u64, date: Date) -> Bounds {
-        let in_utc = |calendar: &Self, seconds| {
-            Self { time_zone: "UTC".into(), ..calendar.clone() }.bounds(Date::from_seconds(seconds))
-        };
-        let Bounds { start, end } = in_utc(other, other_end);
-        let nearest = if start.abs_diff(other_end) < end.abs_diff(other_end) { start } else { end };
-        let behind = other_end.cast_signed() - nearest.cast_signed();
-        let Bounds { start, end } = in_utc(self, date.seconds().saturating_add_signed(-behind));
-        Bounds { start: start.saturating_add_signed(behind), end: end.saturating_add_signed(behind) }
-    }
-
     /// The period that contains a date.
     pub fn bounds(&self, date: Date) -> Bounds {
         let (now, zone) = (date.timestamp(), || ZONES.get(&self.time_zone).unwrap_or(TimeZone::UTC));

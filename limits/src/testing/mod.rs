@@ -178,8 +178,13 @@ impl World {
     }
 
     pub fn decide(&mut self, request: &Request) -> Outcome {
-        let command = self.command(request);
-        self.send(vec![command]).remove(0)
+        self.send_resolved(&self.command(request))
+    }
+
+    /// Like a node, it brings the periods that the outcome asks for.
+    pub fn send_resolved(&mut self, command: &Command) -> Outcome {
+        let outcome = self.send(vec![command.clone()]).remove(0);
+        command.with_other_calendars(&outcome).map_or(outcome, |again| self.send(vec![again]).remove(0))
     }
 
     pub fn decision(&mut self, request: &Request) -> Decision {

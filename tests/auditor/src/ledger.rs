@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::api::Row;
 use crate::calendar::{self, Cycle, DAY, Date, HOUR};
 use crate::period::{Figures, Period};
-use crate::price_list::{Contract, Deal, Effect, Limit, Meter, Plan, PriceList};
+use crate::price_list::{Contract, Deal, Limit, Meter, Plan, PriceList};
 use crate::schedule::{Predecessor, Schedule, ZONES_APART};
 use crate::sentences::{Findings, Sentence};
 
@@ -275,23 +275,15 @@ impl Ledger {
         Schedule { meter, now: self.now, predecessors: earlier.map(predecessor).chain(unused).collect() }
     }
 
-    /// Notes a report or adjustment that names `plan`. Without the customer's plan, it may not select its calendar.
-    pub fn expect_estimate(&mut self, org: Org, plan: Option<Plan>) {
-        let depends_on_plan = |deal: Deal| matches!(deal.effect, Effect::SetsWithCycle(..)) && !deal.beats_plans;
-        let is_unknown = plan.is_none() && self.customers[org].deal.is_some_and(depends_on_plan);
+    /// Notes an adjustment. An exempt customer has no billing day of its own, and may keep a former one.
+    pub fn expect_estimate_if_exempt(&mut self, org: Org) {
         let number = self.open_page(org, Meter::Monthly);
-        if self.pages[number].period.is_used {
-            return;
-        }
-        if self.is_exempt(org, self.plan(org)) {
-            // An exempt customer has no billing day of its own, and may keep a former one.
+        if !self.pages[number].period.is_used && self.is_exempt(org, self.plan(org)) {
             let own = self.pages.iter().filter(|page| page.key.org == org).flat_map(|page| page.cycles.clone());
             let former: BTreeSet<_> = own.chain([self.price_list.cycle]).collect();
             self.pages[number].cycles.splice(..0, former);
-        } else if !is_unknown {
-            return;
+            self.pages[number].slack = ZONES_APART;
         }
-        self.pages[number].slack = ZONES_APART;
     }
 
     /// Notes that the date was set back. Requests then cannot carry the ends of periods that begin later.
@@ -317,7 +309,7 @@ impl Ledger {
             Some(page.ending_cycle).filter(|_| self.now < row.end && !schedule.is_too_late(row.end))
         } else {
             let cycles = page.cycles.iter().copied().filter(|_| page.stage == Stage::Planned);
-            cycles.rev().find(|&cycle| schedule.possible_ends(cycle, page.slack).into_iter().any(is_near))
+            cycles.rev().find(|&cycle| schedule.possible_ends(cycle, page.slack > 0).into_iter().any(is_near))
         };
         findings.require(Sentence::BillingDayIsKept, cycle.is_some(), || {
             format!("{row} until {}, but the ledger has {}", row.json["end"], calendar::format(planned))

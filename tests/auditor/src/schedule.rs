@@ -30,9 +30,10 @@ impl Schedule {
         if self.is_between_zones(cycle, end) { self.meter.end(cycle, end) } else { end }
     }
 
-    /// The ends that a period may have if it begins under `cycle`. An estimate that misses a change of the clocks or of the time
-    /// zone is off by `drift`, so near a boundary it may choose the period on the other side.
-    pub fn possible_ends(&self, cycle: Cycle, drift: i64) -> Vec<Date> {
+    /// The ends that a period may have if it begins under `cycle`. An estimate may miss a change of the clocks, so within an
+    /// hour of a boundary it may choose the period on the other side.
+    pub fn possible_ends(&self, cycle: Cycle, is_estimated: bool) -> Vec<Date> {
+        let drift = if is_estimated { HOUR } else { 0 };
         let mut ends = [-drift, 0, drift].map(|shift| self.meter.end(cycle, self.now + shift)).to_vec();
         for predecessor in &self.predecessors {
             let first = self.meter.end(cycle, predecessor.end.max(self.now));

@@ -3,6 +3,7 @@
 use super::slips::{renamed, world_of_level_4};
 use super::terms::{FREE, PRO, extension, free, keys, on_plan, price_list, pro};
 use super::*;
+use crate::AddressKey;
 
 /// The price list with another limit in place of each one.
 fn edited(mut policy: Policy, edit: fn(Limit) -> Limit) -> Policy {
@@ -70,6 +71,79 @@ fn report_or_top_up_without_the_plan_begins_a_period_on_the_present_billing_day(
         }
         assert_eq!((present(&world).end, present(&world).limit), (Date::parse("2027-05-01T00:00:00Z"), PRO));
     }
+}
+
+#[test]
+fn period_that_begins_without_the_plan_has_the_time_zone_of_the_plan() {
+    let mut policy = price_list(false);
+    policy.limits[0].calendar.as_mut().unwrap().time_zone = "Asia/Tokyo".into();
+    for (is_report, is_renamed) in [(true, false), (true, true), (false, false), (false, true)] {
+        let mut world = world(policy.clone());
+        assert!(world.admits(&free(1)) && world.admits(&pro(1)));
+        if is_renamed {
+            world.put(edited(policy.clone(), renamed));
+        }
+        // May has begun in Tokyo.
+        world.advance_to("2027-04-30T20:00:00Z");
+        if is_report {
+            assert!(world.admits(&report("a", 7)));
+        } else {
+            let name = if is_renamed { renamed(monthly()).name } else { monthly().name };
+            world.grant("g", ("a", &name), 100);
+        }
+        assert_eq!(present(&world).end, Date::parse("2027-05-01T00:00:00Z"), "{is_report} {is_renamed}");
+    }
+}
+
+#[test]
+fn client_with_only_retired_accounts_keeps_the_plan_of_a_request_that_charges_nothing() {
+    for (request, is_admitted) in [(free(FREE + 1), false), (free(0), true)] {
+        let mut world = world(price_list(false));
+        assert!(world.admits(&pro(1)));
+        world.put(edited(price_list(false), renamed));
+        assert_eq!(world.admits(&request), is_admitted);
+        world.put(price_list(false));
+        assert_eq!((present(&world).plan_limit(), keys(&present(&world)).as_deref()), (FREE, Some("plan=free")));
+    }
+}
+
+#[test]
+fn requests_that_charge_nothing_create_no_accounts_for_a_key_that_has_joined_count_by() {
+    let mut world = world(price_list(false));
+    assert!(world.admits(&pro(1)));
+    world.put(Policy { count_by: vec!["team".to_owned(), "client_id".to_owned()], ..price_list(false) });
+    for (mut request, is_admitted) in [(free(FREE + 1), false), (free(0), true)] {
+        request.descriptors[0].entries.push(("team".into(), "search".into()));
+        assert_eq!(world.admits(&request), is_admitted);
+    }
+    let page = world.machine.accounts(&policy_name("p"), AccountPosition::default()).unwrap();
+    assert_eq!(page.periods(PeriodSpan::Open).map(|(_, row)| row.is_retired).collect::<Vec<_>>(), [true]);
+}
+
+#[test]
+fn full_share_does_not_refuse_a_request_that_only_has_new_keys() {
+    let mut world = world(price_list(false));
+    assert!(world.admits(&pro(1)));
+    world.put(edited(price_list(false), renamed));
+    world.send(vec![Command::SetCountersMax(20)]);
+    assert!((0..20).any(|id| matches!(world.decide(&tokens(&id.to_string(), 1)), Outcome::CountersFull(_))));
+    assert!(world.admits(&free(0)));
+}
+
+#[test]
+fn override_for_an_address_is_the_last_plan_of_the_account_from_before_addresses() {
+    let mut policy = billed(vec![monthly()]);
+    let mut world = world(policy.clone());
+    assert!(world.admits(&tokens("10.0.0.2", 1)));
+    policy.options.addresses = vec![AddressKey { key: "client_id".to_owned(), ipv4_prefix: 24, ipv6_prefix: 64 }];
+    world.put(policy);
+    let mut deal = crate::testing::quota_override("10.0.0.2", "p", 5000);
+    deal.limits[0].name = "month".to_owned();
+    world.put_overrides(vec![deal]);
+    assert_eq!(world.periods("10.0.0.2", PeriodSpan::Open)[0].plan_limit(), 5000);
+    world.advance_to("2027-04-02T00:00:00Z");
+    let ended = world.periods("10.0.0.2", PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) });
+    assert_eq!(ended.iter().map(AccountPeriod::plan_limit).collect::<Vec<_>>(), [5000]);
 }
 
 #[test]

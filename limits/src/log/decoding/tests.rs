@@ -15,6 +15,7 @@ use crate::log::outcome::{Decision, LimitState, Outcome, PolicyConflict, PolicyO
 use crate::log::part_outcome::{OutcomeEncoder, PartOutcome};
 use crate::log::spending::{ClientValues, Spending};
 use crate::members::DecommissionOutcome::{Intended, Last, Left, Unknown};
+use crate::policy::calendar::{Calendar, Period};
 use crate::policy::quota_override::Overridden;
 use crate::policy::request::GivenLimit;
 use crate::policy::staging::{SetId, StagedOutcome, StagingCommand};
@@ -27,8 +28,13 @@ fn with_terms() -> impl Strategy<Value = Resolved> {
     let overridden = || any::<Option<u16>>().prop_map(|index| index.map_or(Overridden::None, Overridden::Inline));
     let periods = prop::collection::vec((number(), number()).prop_map(|(start, end)| Bounds { start, end }), 0..3);
     let keys = (0..3_usize).prop_map(|count| AccountKeys::of(vec![("plan", "pro"); count]).filter(|_| count < 2));
-    let terms = (keys, any::<Option<u32>>(), any::<bool>())
-        .prop_map(|(keys, lead, repeats_costs)| Some(ChargeTerms { keys, lead, repeats_costs }));
+    let calendar = Calendar { period: Period::Month, time_zone: "Asia/Tokyo".into(), starts_on: 15 };
+    let other_periods =
+        (0..3_usize).prop_map(move |count| vec![(calendar.clone(), Bounds { start: 1, end: 300 }); count]);
+    let terms =
+        (keys, any::<Option<u32>>(), any::<bool>(), other_periods).prop_map(|(keys, lead, repeats_costs, periods)| {
+            Some(ChargeTerms { keys, lead, repeats_costs, other_periods: periods.into() })
+        });
     let client = "[a-z]{0,30}".prop_map(|value| ClientValues::of(&[value]));
     let spending = (prop::collection::vec(number(), 0..3), any::<bool>(), client, terms).prop_map(
         |(costs, is_report, client, terms)| Some(Arc::new(Spending { costs: costs.into(), is_report, client, terms })),

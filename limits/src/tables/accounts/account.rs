@@ -229,11 +229,6 @@ impl Account {
         self.set_newest(tally);
     }
 
-    /// Lets the next request with exact bounds correct the end of the newest period.
-    pub fn mark_end_estimated(&mut self) {
-        self.stored.head_mut().is_end_estimated = true;
-    }
-
     /// Gives the newest period a plan.
     #[inline]
     pub fn set_plan(&mut self, plan: PeriodPlan, clock: AccountClock<'_>) {

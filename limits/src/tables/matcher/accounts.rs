@@ -47,7 +47,7 @@ impl IndexedPolicy {
             !self.policy.counts_each_value(key)
                 && (inline.contains(*key) || row.is_some_and(|row| rules.overrides.tests(row, key)))
         });
-        Some(ChargeTerms { keys: AccountKeys::of(tested), lead: None, repeats_costs: false })
+        Some(ChargeTerms { keys: AccountKeys::of(tested), ..ChargeTerms::default() })
     }
 }
 

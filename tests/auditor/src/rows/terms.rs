@@ -122,3 +122,21 @@ fn override_of_an_existing_balance_gets_a_warning() {
     assert_mentions(&warnings, "grant");
     assert_eq!(shop.row().left(), 999);
 }
+
+#[test]
+fn report_or_top_up_without_the_plan_begins_the_month_of_the_plans_time_zone() {
+    for is_report in [true, false] {
+        let mut spec = plans();
+        spec["overrides"][0]["limits"][0]["timeZone"] = json!("America/New_York");
+        spec["accounts"]["keepPeriods"] = json!(13);
+        let mut shop = Shop::new(&spec);
+        shop.consume(PRO, 1);
+        // The clocks have changed since March ended, and it is still November in New York.
+        shop.api.wait_until(day("12-01") + 270 * MINUTE);
+        if is_report {
+            assert_eq!(shop.report(NO_PLAN, 7)["limits"][0]["resetAt"], "2027-12-01T05:00:00Z");
+        } else {
+            assert_eq!(shop.grant("acme", "monthly", 7)["end"], "2027-12-01T05:00:00Z");
+        }
+    }
+}

@@ -56,7 +56,7 @@ impl Year {
             body["client"]["plan"] = json!(plan.name());
             self.ledger.set_plan(org, plan);
         }
-        self.ledger.expect_estimate(org, plan);
+        self.ledger.expect_estimate_if_exempt(org);
         let (name, amount) = match field {
             Field::Grant(amount) => ("grant", amount),
             Field::Used(used) => ("used", used),

@@ -48,9 +48,6 @@ impl Year {
         let highest_limit = self.ledger.period(monthly).highest_limit();
         self.ledger.set_plan(org, plan);
 
-        if call == Call::Report {
-            self.ledger.expect_estimate(org, named);
-        }
         let demands = self.demands(&usage);
         let (body, response) = self.post_usage(&usage, named, &demands);
         let admitted = response["admitted"] == true;
@@ -75,8 +72,8 @@ impl Year {
         if !self.findings.has(Sentence::BilledOnce) {
             self.audit_decision(&usage, &demands, &response);
         }
-        // A denial creates no account, so without one nothing has noted its plan.
-        if !admitted && !self.shown.iter().any(|row| row.org == org && !row.retired) {
+        // A denial creates no first account, so without one nothing has noted its plan.
+        if !admitted && !self.shown.iter().any(|row| row.org == org) {
             self.ledger.set_plan(org, former_plan);
         }
     }

@@ -62,6 +62,8 @@ pub struct History {
     story: Option<Story>,
     /// The last request that was matched against the present rules, for the model to check.
     last_match: Option<(Request, Matched)>,
+    /// The last command with the periods that its outcome has asked for.
+    again: Option<Command>,
     generator: Generator,
     memory: Memory,
     now: u64,
@@ -99,6 +101,7 @@ impl History {
             has_stories: false,
             story: None,
             last_match: None,
+            again: None,
             generator,
             memory,
             now: 0,
@@ -424,7 +427,8 @@ impl History {
             sequence: self.sequence,
             commands: Arc::new(vec![command]),
         };
-        self.apply_parts(command.clone().map(part).into_iter().collect(), command)
+        self.apply_parts(command.clone().map(part).into_iter().collect(), command)?;
+        self.again.take().map_or(Ok(()), |again| self.apply(Some(again)))
     }
 
     fn apply_parts(&mut self, parts: Vec<Part>, command: Option<Command>) -> Checked {
@@ -481,11 +485,12 @@ impl History {
             return Ok(());
         }
         self.accounts.follow(&self.model, &self.machine, applied)?;
-        self.model.has_had_accounts = self.accounts.has_had_any();
+        self.model.note_accounts(&self.accounts);
         Ok(())
     }
 
     fn remember(&mut self, command: &Command, outcome: &Outcome) {
+        self.again = command.with_other_calendars(outcome);
         match (command, outcome) {
             (_, Outcome::Reservation(ReservationOutcome::Attempted(attempted))) => {
                 self.memory.reservations.extend(attempted.reservation.map(|(id, _)| id));

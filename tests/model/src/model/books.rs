@@ -7,6 +7,7 @@ use quorate_limits::{
     Total,
 };
 
+use super::accounts::Accounts;
 use super::decisions::Line;
 use super::{Checked, Model, ensure};
 use crate::SECOND;
@@ -145,6 +146,12 @@ impl Model {
             if life.is_retired || keep_ns == 0 { life.until } else { Some(self.retirement(keep_ns).until(book)) }
         });
         Some(ends.fold(own, u64::max))
+    }
+
+    /// Whether a request that charges nothing creates an account depends on keys, which are not known here.
+    pub fn note_accounts(&mut self, accounts: &Accounts) {
+        self.accounts.extend(accounts.counters());
+        self.has_had_accounts = accounts.has_had_any();
     }
 
     /// Whether the counter of a line is an account or has been one, so that its use is not known here.

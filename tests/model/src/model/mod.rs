@@ -85,7 +85,7 @@ pub struct Model {
     /// The later of the two.
     latest_date: u64,
     /// Only [`Accounts`] knows that for certain.
-    pub has_had_accounts: bool,
+    has_had_accounts: bool,
     /// For each leap, the new date and the date that was reached before it.
     leaps: Vec<(u64, u64)>,
     counters: BTreeMap<CounterKey, Counter>,

@@ -104,7 +104,8 @@ impl Model {
     /// Checks an outcome that sends a request back to its node.
     pub(super) fn check_outdated(&self, charges: &[Charge], outcome: &Outcome) -> Checked {
         match outcome {
-            Outcome::OverridesChanged { .. } => Ok(()),
+            // The model of accounts checks the latter.
+            Outcome::OverridesChanged { .. } | Outcome::OtherCalendars(_) => Ok(()),
             Outcome::CountersFull(policy) => self.check_full(charges, *policy),
             Outcome::OtherDate(date) if *date == self.date() && charges.iter().any(|it| self.needs_other_date(it)) => {
                 Ok(())

@@ -285,7 +285,8 @@ impl Cluster {
         self.last_id += 1;
         let id = ReservationId(self.machine.rules().id_in(DOMAIN, self.last_id));
         let command = self.command(step, matched.clone(), id)?;
-        let outcome = self.send(vec![command]).remove(0);
+        let outcome = self.send(vec![command.clone()]).remove(0);
+        let outcome = command.with_other_calendars(&outcome).map_or(outcome, |again| self.send(vec![again]).remove(0));
         self.keep_proof(step, &outcome, id);
         let answer = self.answer(&matched.charges, outcome);
         Some(if matches!(step, Step::Reset(_)) && answer.is_decision() { answer.of_reset() } else { answer })

@@ -58,7 +58,7 @@ impl<P: Platform> Limiter<P> {
             let Some((revision, mut charge)) = rules.match_account(policy, client, date) else {
                 return Ok(AccountOutcome::NoAccounts);
             };
-            corrections.accept_overrides(&mut charge);
+            corrections.correct(&mut charge);
             let (limit, id, by) = (limit.clone(), id.clone(), by.clone());
             let adjust = Box::new(Adjust { revision, charge, limit, change: *change, id, fingerprint, by });
             let command = Command::Account(match note {

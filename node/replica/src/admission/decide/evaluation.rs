@@ -87,14 +87,21 @@ impl<P: Platform> Limiter<P> {
         if let Some(outcome) = &mut self.outcome_here(action, &rules, request, &matched) {
             return to_verdict(Evaluated { rules: &rules, matched: &mut matched, outcome, is_local: true });
         }
-        let (began, mut commands) = (P::now(), EncodedCommands::default());
-        encode(&mut commands, action, &matched).map_err(UnavailableReason::TooLarge)?;
-        {
+        let began = P::now();
+        loop {
+            let mut commands = EncodedCommands::default();
+            encode(&mut commands, action, &matched).map_err(UnavailableReason::TooLarge)?;
             let mut outcomes =
                 self.send(action, &rules, std::slice::from_ref(&matched), commands, began + deadline).await;
             let outcome = outcome_at(&mut outcomes, 0, UnavailableReason::Internal);
-            if let Some(evaluation) = self.conclude(action, &rules, &mut matched, outcome, began + deadline / 2) {
-                return to_verdict(evaluation?);
+            // A gateway's deadline may leave no time to be asked twice, and it does not repeat a report.
+            if let Ok(Outcome::OtherCalendars(calendars)) = outcome {
+                matched.charges.iter_mut().for_each(|charge| calendars.resolve(charge));
+                continue;
+            }
+            match self.conclude(action, &rules, &mut matched, outcome, began + deadline / 2) {
+                Some(evaluation) => return to_verdict(evaluation?),
+                None => break,
             }
         }
         // Nothing was charged.
@@ -376,7 +383,12 @@ impl<P: Platform> Limiter<P> {
     ) -> Option<Evaluation<'a>> {
         let gives_back = matches!(action, Action::Reset) || matched.charges.iter().any(|charge| charge.hits < 0);
         let reason = match outcome {
-            Ok(Outcome::Rematch | Outcome::OverridesChanged { .. } | Outcome::OtherDate(_)) => return None,
+            Ok(
+                Outcome::Rematch
+                | Outcome::OverridesChanged { .. }
+                | Outcome::OtherDate(_)
+                | Outcome::OtherCalendars(_),
+            ) => return None,
             Ok(Outcome::Recalled(_))
                 if !matches!(action, Action::Check(_)) && (gives_back || P::now() < recalled_until) =>
             {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_limits::{Charge, Date, Matched, Outcome, Request, Resolved, Rules};
+use quorate_limits::{Charge, Date, Matched, OtherCalendars, Outcome, Request, Resolved, Rules};
 use quorate_node_platform::Platform;
 
 use crate::admission::{Limiter, TimeSlice, UnavailableReason};
@@ -20,6 +20,8 @@ pub(super) struct Corrections {
     date: Option<Date>,
     /// A revision of the overrides from after the requests arrived. Later ones need not apply to them.
     overrides: Option<u64>,
+    /// Those whose periods reports or adjustments must bring.
+    calendars: Option<OtherCalendars>,
     /// Why the next match needs newer rules: the reason to report if none come.
     pub awaits: Option<UnavailableReason>,
     /// Whether a request must be matched again.
@@ -31,8 +33,12 @@ impl Corrections {
         self.date
     }
 
-    /// Lets apply accept a charge whatever overrides were written since, once it is matched against recent enough ones.
-    pub fn accept_overrides(&self, charge: &mut Charge) {
+    /// Adds the periods of other calendars. Lets apply accept the charge whatever overrides were written since, once it is matched
+    /// against recent enough ones.
+    pub fn correct(&self, charge: &mut Charge) {
+        if let Some(calendars) = &self.calendars {
+            calendars.resolve(charge);
+        }
         let is_recent_enough = self.overrides.is_some();
         #[cfg(feature = "testing")]
         let is_recent_enough = is_recent_enough || crate::bugs::active(crate::bugs::Bug::StaleOverrideMatch);
@@ -47,6 +53,7 @@ impl Corrections {
             Outcome::OtherDate(None) => self.awaits = Some(UnavailableReason::NoDate),
             Outcome::OtherDate(date) => self.date = *date,
             Outcome::OverridesChanged { revision } => self.overrides = Some(*revision),
+            Outcome::OtherCalendars(calendars) => self.calendars.get_or_insert_default().merge(calendars),
             _ => return,
         }
         self.is_outdated = true;
@@ -68,7 +75,7 @@ impl<P: Platform> Limiter<P> {
         {
             rules.resolve_periods(matched, date);
         }
-        matched.charges.iter_mut().for_each(|charge| corrections.accept_overrides(charge));
+        matched.charges.iter_mut().for_each(|charge| corrections.correct(charge));
     }
 
     /// Waits for the rules of the next match. The log is ahead of this node, or was when the commands were evaluated.

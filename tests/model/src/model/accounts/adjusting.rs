@@ -151,6 +151,7 @@ impl Accounts {
         for (_, account) in self.all.extract_if(.., |id, account| account.policy == *policy && is_named(*id, account)) {
             has_forgotten |= !account.is_gone;
             let statements = self.statements.entry(policy.clone()).or_default();
+            self.deleted_ends.extend(account.periods.iter().map(|period| (account.book.clone(), period.end)));
             for period in account.periods.iter().filter(|period| period.has_ended) {
                 statements.note_cause(Lost::Deleted, period.end);
             }

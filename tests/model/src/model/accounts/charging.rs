@@ -66,7 +66,12 @@ impl Accounts {
         for (id, own) in by_counter(&lines, decision) {
             let (first, state) = own[0];
             let of_client = || lines.iter().filter(|line| line.client_is(first));
-            let is_charged = decision.admitted && (reservation.is_some() || of_client().any(|line| line.amount > 0));
+            let has_new_keys = || {
+                let mut served = own.iter().filter(|(line, _)| line.wants_service());
+                served.any(|(line, _)| self.has_new_keys(model, line, Sender::of(model, line)))
+            };
+            let is_charged = decision.admitted
+                && (reservation.is_some() || of_client().any(|line| line.amount > 0) || has_new_keys());
             let amount: u64 = own.iter().map(|(line, _)| line.amount.max(0).unsigned_abs()).sum();
             let times = own.iter().filter(|(line, _)| line.repeated_cost.is_none()).count();
             let part = |serial| Part::of(model, first, times, serial, state);

@@ -48,12 +48,14 @@ impl Accounts {
         Ok(())
     }
 
-    /// Whether a counter has hits from before its policy had accounts, and gets its account now.
+    /// Whether a counter gets its account now, because it has hits from before its policy had accounts, or its client has new keys.
     fn is_adopted(&self, model: &Model, own: &Stated<'_>) -> bool {
         let (line, state) = own[0];
         let id = line.key.1;
         let has_room = !model.is_memory_short || !self.listing.lacks(id);
-        line.has_accounts && self.account(id).is_none() && self.inherited(id, state, 0) > 0 && has_room
+        let is_running = line.has_accounts && self.account(id).is_none() && self.inherited(id, state, 0) > 0;
+        let mut served = own.iter().filter(|(line, _)| line.wants_service());
+        has_room && (is_running || served.any(|(line, _)| self.has_new_keys(model, line, Sender::Check)))
     }
 
     fn changes_terms(&self, model: &Model, line: &Line) -> bool {

@@ -83,6 +83,8 @@ pub struct Accounts {
     statements: BTreeMap<PolicyName, Statements>,
     /// The ends that periods have had, each with the shortest time for which it is kept. In seconds.
     ends: BTreeSet<(PolicyName, u64, u64)>,
+    /// Those of deleted clients, which a lower `keepPeriods` still concerns.
+    deleted_ends: BTreeSet<(Book, u64)>,
     was_restored: bool,
     /// The books after the last entry, each with the name of its policy, and those of them that are retired balances.
     books: BTreeMap<Book, PolicyName>,
@@ -155,6 +157,10 @@ impl Accounts {
         self.all.values().flat_map(|account| &account.periods).all(|period| period.amounts.is_exact())
     }
 
+    pub fn counters(&self) -> impl Iterator<Item = CounterKey> {
+        self.all.iter().map(|(id, account)| (account.book.policy, *id))
+    }
+
     pub fn has_had_any(&self) -> bool {
         self.periods > 0
     }
@@ -197,6 +203,7 @@ impl Accounts {
     /// Checks the outcome of a command, which may only have read the state.
     pub fn apply(&mut self, model: &Model, command: &Command, outcome: &Outcome) -> Checked {
         match (command, outcome) {
+            (_, Outcome::OtherCalendars(calendars)) => self.check_calendars(model, (command, outcome), calendars),
             (Command::Decide { charges, .. }, Outcome::Decided(decision)) => {
                 self.decided(model, charges, None, false, decision)
             }

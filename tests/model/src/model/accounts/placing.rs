@@ -1,7 +1,7 @@
 //! When a period begins and ends. That is the calendar's period, unless the calendar or the date has changed. The bounds are
 //! then taken from the list, and checked.
 
-use quorate_limits::{Bounds, Calendar, CounterId, Date, Period as Length};
+use quorate_limits::{Bounds, Calendar, Command, CounterId, Date, OtherCalendars, Outcome, Period as Length};
 
 use super::amounts::Amounts;
 use super::period::{Period, time_of};
@@ -96,6 +96,19 @@ fn is_near_an_end(calendar: &Calendar, end: u64) -> bool {
 }
 
 impl Accounts {
+    /// A node may be asked for the bounds of a calendar only once, and only for an account that has no open period.
+    pub(super) fn check_calendars(
+        &self,
+        model: &Model,
+        applied: (&Command, &Outcome),
+        asked: &OtherCalendars,
+    ) -> Checked {
+        let is_new = applied.0.with_other_calendars(applied.1).is_some_and(|again| again != *applied.0);
+        let begin = asked.by_account.keys().all(|id| self.account(*id).and_then(Account::open).is_none());
+        let is_right = is_new && begin && model.date() == Some(asked.date);
+        ensure(is_right, "a node is asked for a period that it need not bring", || format!("{asked:?}"))
+    }
+
     /// Creates the account of a request's lines unless it exists. It has the count of its plain counter, which is `inherited`.
     pub(super) fn create(&mut self, model: &Model, own: &Stated<'_>, terms: &RequestTerms, inherited: u64) -> Checked {
         let (line, _) = own.iter().find(|(line, _)| !line.client().is_empty()).unwrap_or(&own[0]);

@@ -19,6 +19,8 @@ const PREPAID_KEY_BYTES: usize = 32;
 pub struct Remembered {
     keys: Option<Keys>,
     revision: u64,
+    /// By how many keys the account is counted.
+    counted_by: usize,
 }
 
 /// Under what a request reaches one account.
@@ -29,7 +31,7 @@ pub struct RequestTerms {
     gives_keys: bool,
     pub plan: Plan,
     pub calendar: Option<Calendar>,
-    /// Whether the request has brought the bounds of that calendar's present period.
+    /// Whether the bounds of that calendar's present period are known. They are not if no keys select it.
     pub has_bounds: bool,
 }
 
@@ -120,8 +122,8 @@ impl Accounts {
             let (gives_keys, has_bounds) = (keys.is_some(), calendar == own.calendar);
             return RequestTerms { keys, gives_keys, plan: stored.plan, calendar, has_bounds };
         };
-        let (plan, has_bounds) = (stored.under(Plan::of(&limit)), limit.calendar == own.calendar);
-        RequestTerms { gives_keys: keys.is_some(), keys, plan, calendar: limit.calendar, has_bounds }
+        let plan = stored.under(Plan::of(&limit));
+        RequestTerms { gives_keys: keys.is_some(), keys, plan, calendar: limit.calendar, has_bounds: true }
     }
 
     /// A limit that was added or renamed takes the keys that a report or an adjustment lacks from the client's other accounts.
@@ -134,8 +136,18 @@ impl Accounts {
         else {
             return RequestTerms { keys, ..own };
         };
-        let (plan, has_bounds) = (Plan::of(&limit), limit.calendar == own.calendar);
-        RequestTerms { keys, plan, calendar: limit.calendar, has_bounds, ..own }
+        RequestTerms { keys, plan: Plan::of(&limit), calendar: limit.calendar, ..own }
+    }
+
+    /// Whether a client lacks this account, and has sent other keys than its own latest account remembers. That may be retired, so
+    /// even a request that charges nothing creates this one, if there is room.
+    pub(super) fn has_new_keys(&self, model: &Model, line: &Line, sender: Sender) -> bool {
+        let has_room = !model.is_memory_short || !self.listing.lacks(line.key.1);
+        let book = model.book_of(line).filter(|_| line.has_accounts && has_room && self.account(line.key.1).is_none());
+        book.is_some_and(|book| {
+            let latest = self.latest_keys(model, &book, &line.client()).filter(|it| it.counted_by == book.keys.len());
+            latest.is_some_and(|latest| latest.keys != self.terms(model, line, sender).keys)
+        })
     }
 
     /// What the latest request of a client has left in its accounts with other limits, retired or not.
@@ -147,7 +159,11 @@ impl Accounts {
                 && other.book.keys.iter().zip(&other.client).all(|entry| named().any(|own| own == entry))
         };
         let others = self.keys_before.iter().filter(|(id, _)| self.all.get(id).is_some_and(is_of_client));
-        let mut latest = others.map(|(_, it)| it).rev().max_by_key(|it| (it.revision, it.keys.is_some()))?.clone();
+        let mut latest = others
+            .map(|(_, it)| it)
+            .rev()
+            .max_by_key(|it| (it.revision, it.keys.as_ref().map(Keys::len), it.counted_by))?
+            .clone();
         let addresses = &model.policies[&book.policy].options.addresses;
         if let Some(keys) = &mut latest.keys {
             keys.retain(|key, _| !book.keys.contains(key) || addresses.iter().any(|address| address.key == *key));
@@ -167,14 +183,18 @@ impl Accounts {
         for (id, latest) in newer.collect::<Vec<_>>() {
             let account = self.all.get_mut(&id).unwrap();
             (account.keys, account.keys_revision) = (latest.keys.clone(), latest.revision);
-            self.keys_before.insert(id, latest);
+            self.keys_before.insert(id, Remembered { counted_by: account.book.keys.len(), ..latest });
         }
     }
 
     fn note_keys_before(&mut self) {
         let listed = self.all.iter().filter(|(_, account)| !account.is_gone);
-        self.keys_before =
-            listed.map(|(id, it)| (*id, Remembered { keys: it.keys.clone(), revision: it.keys_revision })).collect();
+        let remembered = |it: &Account| Remembered {
+            keys: it.keys.clone(),
+            revision: it.keys_revision,
+            counted_by: it.book.keys.len(),
+        };
+        self.keys_before = listed.map(|(id, it)| (*id, remembered(it))).collect();
     }
 
     /// While memory is short, an account may be unable to remember new keys that are long.

@@ -7,7 +7,7 @@ use quorate_limits::{AccountPage, AccountPeriod, Completeness, Date, Lost, Pendi
 
 use super::listing::invoiced;
 use super::settling::Part;
-use super::{Accounts, placing};
+use super::{Accounts, options, placing};
 use crate::SECOND;
 use crate::model::books::Book;
 use crate::model::{Checked, Model, ensure};
@@ -160,6 +160,11 @@ impl Accounts {
             for period in &account.periods[..account.too_old()] {
                 statements.note_cause(Lost::Dropped, period.end);
             }
+        }
+        for (book, end) in self.deleted_ends.iter().filter(|(book, _)| model.books.contains_key(book)) {
+            let Some((length, options)) = book.period.zip(options(model, book.policy)) else { continue };
+            let kept_for = u64::from(options.keep_periods) * placing::seconds(length).0;
+            self.ends.insert((model.policies[&book.policy].name.clone(), *end, kept_for));
         }
         for (book, date) in model.books.iter().filter_map(|(book, life)| Some((book, life.closes_at?))) {
             let policy = &model.policies[&book.policy].name;
