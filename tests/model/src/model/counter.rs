@@ -166,12 +166,13 @@ impl Counter {
         }
     }
 
-    /// Begins a charge by a request with these views.
-    fn touch(&mut self, now: u64, views: &[View]) {
+    /// Begins a charge by a request with these views. One that is not certain may leave a bucket with more than it can owe.
+    fn touch(&mut self, now: u64, views: &[View], is_certain: bool) {
         self.see(views);
         match self.slowest() {
             // A blocked client keeps its use for the time after the block.
             blocked if blocked.is_bucket() && blocked.burst == 0 => self.most.age_without_forgiving(now, blocked),
+            slowest if slowest.is_bucket() && !is_certain => self.most.age_without_forgiving(now, slowest),
             slowest => self.most.expire(now, slowest),
         }
         if self.seen.iter().any(|terms| terms.window != views[0].terms.window) {
@@ -230,7 +231,7 @@ impl Counter {
         if hits.0 == 0 {
             self.most.skip_refill(now);
         }
-        self.touch(now, views);
+        self.touch(now, views, hits.0 > 0);
         let (since, units) = (self.since(now, views[0].terms), |hits: u64| u128::from(hits) * HIT);
         let entry = Entry { at: now, since, charged: units(hits.0), units: 0, reservation };
         self.least.retain(|terms, least| least.counts(now, *terms));
@@ -248,6 +249,9 @@ impl Counter {
             }
         }
         let added = self.most.add(self.slowest(), Entry { charged: units(hits.1), ..entry });
+        // A fuller bucket has forgiven more of this charge. That shows when an earlier one is given back.
+        let has_added_more = |least: &Least| least.all.entries.last().is_some_and(|last| last.charged > added);
+        self.may_have_forgiven |= self.least.values().any(has_added_more);
         self.note_debt();
         if self.is_debt_unsure() { 0 } else { (added / HIT).try_into().unwrap() }
     }
@@ -329,7 +333,7 @@ impl Counter {
             return;
         }
         if is_reset && last.is_bucket() {
-            self.touch(now, views);
+            self.touch(now, views, true);
         } else {
             self.see(views);
         }

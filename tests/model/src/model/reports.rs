@@ -30,9 +30,17 @@ impl Model {
     /// Whether an attempt is a report with an id, from a node that is behind. If no limit applies to it, only its id shows that.
     pub(super) fn is_report(&self, attempt: &Attempt, outcome: &ReservationOutcome) -> bool {
         let Attempt { charges, partial: false, key: Some(key), reserve: None, .. } = attempt else { return false };
-        let is_retry = self.is_known(*key) || matches!(outcome, ReservationOutcome::AlreadyReported(_));
+        let is_retry = self.is_known(*key)
+            || self.may_have_id_of_report(*key)
+            || matches!(outcome, ReservationOutcome::AlreadyReported(_));
         self.feature_level >= INVOICES
             && (charges.iter().any(Charge::is_report) || (is_retry && charges.iter().all(|it| it.counters.is_empty())))
+    }
+
+    /// Whether it is open if another request with this id counts as a report to an account, or has a stored answer.
+    fn may_have_id_of_report(&self, key: RequestKey) -> bool {
+        self.answers.contains_key(&key.id)
+            && self.reports.iter().any(|report| report.key.id == key.id && report.key != key && report.may_be_gone)
     }
 
     /// Whether a report must be recognized.
@@ -43,6 +51,11 @@ impl Model {
     pub(super) fn report(&mut self, attempt: &Attempt, outcome: &ReservationOutcome) -> Checked {
         let (key, charges) = (attempt.key.unwrap(), &attempt.charges);
         let is_found = matches!(outcome, ReservationOutcome::AlreadyReported(_));
+        // Nothing shows that a request without limits is a report, so the id of another report need not refuse it.
+        let is_empty = matches!(outcome, ReservationOutcome::Attempted(it) if it.decision.admitted && it.decision.limits.is_empty());
+        if is_empty && charges.iter().all(|it| it.counters.is_empty()) && self.may_have_id_of_report(key) {
+            return Ok(());
+        }
         if let Some(first) = self.answers.get(&key.id).filter(|_| !is_found) {
             return self.check_repetition(first, key.fingerprint, outcome);
         }
