@@ -71,6 +71,17 @@ spec:
           spec:
             description: Which requests of a gateway are counted in a domain, and where their keys and costs come from.
             properties:
+              allowUnmetered:
+                description: |-
+                  Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be
+                  read, and charges each its `reserve`. By default they are refused.
+                type: boolean
+              askForUsage:
+                description: |-
+                  Only with a cost from `ModelUsage`. By default the node adds `stream_options.include_usage` to streamed completions, so
+                  that they report their tokens. `false` is for backends that refuse this field.
+                nullable: true
+                type: boolean
               clusterRef:
                 description: |-
                   The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored
@@ -94,28 +105,45 @@ spec:
                 - name
                 type: object
               costs:
-                description: Costs that only the response tells. They are reserved when the request arrives, and settled when the response ends.
+                description: |-
+                  What a request costs besides its hit. Costs that only the response tells are reserved when the request arrives, and
+                  settled when the response ends.
                 items:
-                  description: A cost that is read from the response.
+                  description: 'A cost of each request: an amount that is read from its response, or a constant one.'
                   properties:
+                    atLeast:
+                      description: 'For `ModelUsage`: the least that a call costs if it ends without its final usage. Defaults to `reserve`.'
+                      format: int64
+                      maximum: 1000000000000000.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
                     from:
                       description: |-
-                        The source of the real cost: `ResponseJson` reads a JSON body or the last server-sent event that has it, and
-                        `ResponseHeader` a header of the response.
+                        The source of the real cost: `ModelUsage` reads the tokens of a language model, `ResponseJson` a JSON body or the last
+                        event that has the pointer, and `ResponseHeader` a header of the response. A `Constant` is charged with the hit.
                       enum:
                       - ResponseJson
                       - ResponseHeader
+                      - ModelUsage
+                      - Constant
                       type: string
                     name:
-                      description: A JSON pointer such as `/usage/total_tokens` for `ResponseJson`, or the name of the `ResponseHeader`.
+                      description: |-
+                        For `ModelUsage` the tokens to count: `total` (the default), `input`, `output` or `cached`. For `ResponseJson` a JSON pointer
+                        such as `/usage/total_tokens`, and for `ResponseHeader` the header's name.
                       maxLength: 256
                       minLength: 1
+                      nullable: true
                       type: string
                     reserve:
-                      description: The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read.
+                      description: |-
+                        The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read. Every cost but a
+                        `Constant` needs it.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 1.0
+                      nullable: true
                       type: integer
                     unit:
                       description: The `unit` of the limits that count this cost, such as `tokens`. Unique within the binding.
@@ -123,22 +151,118 @@ spec:
                       minLength: 1
                       pattern: ^[-._A-Za-z0-9]+$
                       type: string
+                    value:
+                      description: The amount of a `Constant`, at least 1.
+                      format: int64
+                      maximum: 1000000000000000.0
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                    weights:
+                      description: |-
+                        For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that
+                        begins the name in the response applies. One row must have no `model`.
+                      items:
+                        description: What one token of some models costs. Each weight is rounded to a millionth of the unit.
+                        properties:
+                          cacheWrite:
+                            description: The cost of an input token that was written to a cache. Defaults to `input`.
+                            maximum: 1000000000.0
+                            minimum: 0.0
+                            type: number
+                            x-kubernetes-validations:
+                            - message: is less than a millionth; count in a smaller unit
+                              rule: self <= 0.0 || self >= 0.000001
+                          cached:
+                            description: The cost of an input token that was read from a cache. Defaults to `input`.
+                            maximum: 1000000000.0
+                            minimum: 0.0
+                            type: number
+                            x-kubernetes-validations:
+                            - message: is less than a millionth; count in a smaller unit
+                              rule: self <= 0.0 || self >= 0.000001
+                          input:
+                            description: The cost of an input token.
+                            maximum: 1000000000.0
+                            minimum: 0.0
+                            type: number
+                            x-kubernetes-validations:
+                            - message: is less than a millionth; count in a smaller unit
+                              rule: self <= 0.0 || self >= 0.000001
+                          model:
+                            description: The start of the names of these models, as their responses have them. Without it, the row is for all other models.
+                            maxLength: 128
+                            minLength: 1
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: has more than 128 bytes; give at most 128
+                              rule: bytes(self).size() <= 128
+                          output:
+                            description: The cost of an output token, including those for reasoning.
+                            maximum: 1000000000.0
+                            minimum: 0.0
+                            type: number
+                            x-kubernetes-validations:
+                            - message: is less than a millionth; count in a smaller unit
+                              rule: self <= 0.0 || self >= 0.000001
+                        required:
+                        - input
+                        - output
+                        type: object
+                      maxItems: 64
+                      nullable: true
+                      type: array
                   required:
                   - from
-                  - name
-                  - reserve
                   - unit
                   type: object
                   x-kubernetes-validations:
+                  - fieldPath: .reserve
+                    message: 'is missing; give the amount to reserve for each request, as in reserve: 4000'
+                    rule: has(self.reserve) || self.from == 'Constant'
+                  - fieldPath: .reserve
+                    message: is not valid for Constant, which is charged its value; leave it out
+                    rule: '!has(self.reserve) || self.from != ''Constant'''
+                  - fieldPath: .name
+                    message: is missing; give the JSON pointer, or the name of the header
+                    rule: has(self.name) || !self.from.startsWith('Response')
+                  - fieldPath: .name
+                    message: is not valid for Constant, which is charged its value; leave it out
+                    rule: '!has(self.name) || self.from != ''Constant'''
                   - fieldPath: .name
                     message: name has more than 256 bytes
-                    rule: bytes(self.name).size() <= 256
+                    rule: '!has(self.name) || bytes(self.name).size() <= 256'
                   - fieldPath: .name
                     message: is not a JSON pointer; write it like /usage/total_tokens
-                    rule: self.from != 'ResponseJson' || self.name.matches('^/([^~]|~[01])*$')
+                    rule: '!has(self.name) || self.from != ''ResponseJson'' || self.name.matches(''^/([^~]|~[01])*$'')'
                   - fieldPath: .name
                     message: is not a valid header name; write it like X-Tokens-Used
-                    rule: self.from != 'ResponseHeader' || self.name.matches("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
+                    rule: '!has(self.name) || self.from != ''ResponseHeader'' || self.name.matches("^[-!#$%&''*+.^_`|~0-9A-Za-z]+$")'
+                  - fieldPath: .name
+                    message: is not a kind of tokens; write total, input, output or cached
+                    rule: '!has(self.name) || self.from != ''ModelUsage'' || self.name in [''total'', ''input'', ''output'', ''cached'']'
+                  - fieldPath: .name
+                    message: is not valid next to weights, which count all kinds of tokens; leave one out
+                    rule: '!has(self.name) || !has(self.weights)'
+                  - fieldPath: .value
+                    message: 'is missing; give the amount of the Constant, as in value: 5'
+                    rule: has(self.value) || self.from != 'Constant'
+                  - fieldPath: .value
+                    message: is only valid for Constant; leave it out
+                    rule: '!has(self.value) || self.from == ''Constant'''
+                  - fieldPath: .atLeast
+                    message: is only valid for ModelUsage; leave it out
+                    rule: '!has(self.atLeast) || self.from == ''ModelUsage'''
+                  - fieldPath: .weights
+                    message: is only valid for ModelUsage; leave it out
+                    rule: '!has(self.weights) || self.from == ''ModelUsage'''
+                  - fieldPath: .weights
+                    message: needs exactly one row without model, which applies to all other models
+                    rule: '!has(self.weights) || self.weights.filter(row, !has(row.model)).size() == 1'
+                  - fieldPath: .weights
+                    message: has a duplicate model; name each once
+                    rule: '!has(self.weights) || self.weights.all(a, !has(a.model) || self.weights.exists_one(b, has(b.model) && b.model == a.model))'
                 maxItems: 8
                 type: array
                 x-kubernetes-list-map-keys:
@@ -165,9 +289,9 @@ spec:
                   properties:
                     from:
                       description: |-
-                        The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the client's
-                        `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without the port, the `Route` as
-                        `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
+                        The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the `HeaderDigest`
+                        of a secret header, the client's `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without
+                        the port, the `Route` as `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
                       enum:
                       - Claim
                       - Header
@@ -177,6 +301,7 @@ spec:
                       - Host
                       - Route
                       - Constant
+                      - HeaderDigest
                       type: string
                     key:
                       description: The key, as policies name it in `countBy` and `match`. Unique within the binding.
@@ -184,7 +309,7 @@ spec:
                       minLength: 1
                       type: string
                     name:
-                      description: The name of the `Claim` or `Header`.
+                      description: The name of the claim or header. For a nested claim it can be a JSON pointer, such as `/kubernetes.io/namespace`.
                       maxLength: 256
                       minLength: 1
                       nullable: true
@@ -205,16 +330,16 @@ spec:
                     rule: bytes(self.key).size() <= 256
                   - fieldPath: .name
                     message: is missing; name the claim or header
-                    rule: has(self.name) || (self.from != 'Claim' && self.from != 'Header')
+                    rule: has(self.name) || (self.from != 'Claim' && self.from != 'Header' && self.from != 'HeaderDigest')
                   - fieldPath: .name
-                    message: is only valid for Claim and Header; leave it out
-                    rule: '!has(self.name) || self.from == ''Claim'' || self.from == ''Header'''
+                    message: is only valid for Claim and Header, and for HeaderDigest; leave it out
+                    rule: '!has(self.name) || self.from == ''Claim'' || self.from == ''Header'' || self.from == ''HeaderDigest'''
                   - fieldPath: .name
                     message: name has more than 256 bytes
                     rule: '!has(self.name) || bytes(self.name).size() <= 256'
                   - fieldPath: .name
                     message: is not a valid header name; write it like X-Client-Id
-                    rule: '!has(self.name) || self.from != ''Header'' || self.name.matches("^[-!#$%&''*+.^_`|~0-9A-Za-z]+$")'
+                    rule: '!has(self.name) || !self.from.startsWith(''Header'') || self.name.matches("^[-!#$%&''*+.^_`|~0-9A-Za-z]+$")'
                   - fieldPath: .value
                     message: is missing; give the value of the Constant
                     rule: has(self.value) || self.from != 'Constant'
@@ -298,6 +423,12 @@ spec:
             - fieldPath: .clusterRef
               message: 'is missing; write clusterRef: {name: …}'
               rule: has(self.clusterRef)
+            - fieldPath: .askForUsage
+              message: is only valid with a cost from ModelUsage; leave it out
+              rule: '!has(self.askForUsage) || self.askForUsage || (has(self.costs) && self.costs.exists(cost, cost.from == ''ModelUsage''))'
+            - fieldPath: .allowUnmetered
+              message: is only valid with a cost from ModelUsage; leave it out
+              rule: '!has(self.allowUnmetered) || !self.allowUnmetered || (has(self.costs) && self.costs.exists(cost, cost.from == ''ModelUsage''))'
           status:
             default:
               observedGeneration: -1

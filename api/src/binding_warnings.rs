@@ -2,12 +2,27 @@
 
 use std::fmt;
 
-use quorate_limits::binding::{Binding, BindingKey, CostSource, KeySource};
+use quorate_limits::binding::{Binding, BindingKey, CostSource, KeySource, Measure, ModelUsage};
 use quorate_limits::{Algorithm, Enforcement, KeyMatch, Limit, Overdraft, Policy, ValueMatch};
 
 use crate::error::{FieldError, quoted};
 use crate::http::policy_ref;
 use crate::warnings::{odd_key, odd_value};
+
+/// Request headers that usually have a secret.
+const SECRET_HEADERS: [&str; 11] = [
+    "api-key",
+    "api_key",
+    "apikey",
+    "authorization",
+    "cookie",
+    "ocp-apim-subscription-key",
+    "proxy-authorization",
+    "x-access-token",
+    "x-api-key",
+    "x-auth-token",
+    "x-goog-api-key",
+];
 
 /// What a likely mistake does to the requests of a binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,17 +76,43 @@ pub(crate) fn own_warnings(binding: &Binding) -> Vec<FieldError> {
                             the header X-Forwarded-Host";
                 (format!("spec.keys[{i}].name"), Some(text.to_owned()))
             }
+            KeySource::Header(name) if SECRET_HEADERS.contains(&name.as_str()) => {
+                let text = "this header is usually a secret, and lists, logs and backups would show it; use from: \
+                            HeaderDigest, which counts by its hash";
+                (format!("spec.keys[{i}].name"), Some(text.to_owned()))
+            }
             _ => continue,
         });
     }
     for (i, cost) in binding.costs.iter().enumerate() {
-        if matches!(&cost.source, CostSource::ResponseJson(pointer) if pointer.contains('.')) {
-            let text =
-                "a dot is part of a field's name in a JSON pointer; separate fields with /, as in /usage/total_tokens";
-            found.push((format!("spec.costs[{i}].name"), Some(text.to_owned())));
+        match &cost.source {
+            CostSource::ResponseJson(pointer) => found.push((format!("spec.costs[{i}].name"), odd_pointer(pointer))),
+            CostSource::ModelUsage(ModelUsage { measure: Measure::Weights(rows), .. }) => {
+                let models = rows.iter().enumerate().filter(|(_, row)| !row.model.is_empty());
+                found.extend(
+                    models.map(|(at, row)| (format!("spec.costs[{i}].weights[{at}].model"), odd_model(&row.model))),
+                );
+            }
+            _ => {}
         }
     }
     found.into_iter().filter_map(|(path, message)| Some(FieldError::new(path, message?))).collect()
+}
+
+fn odd_pointer(pointer: &str) -> Option<String> {
+    let text = if pointer.contains('.') {
+        "a dot is part of a field's name in a JSON pointer; separate fields with /, as in /usage/total_tokens"
+    } else if pointer.split('/').any(|segment| segment == "-" || segment == "*") {
+        "* and - match no element of an array; give its position, or leave that part out for a streamed array"
+    } else {
+        return None;
+    };
+    Some(text.to_owned())
+}
+
+fn odd_model(model: &str) -> Option<String> {
+    let text = "* is no wildcard, so this row applies to no model; give the start of the names without it";
+    if model.contains('*') { Some(text.to_owned()) } else { odd_value(model) }
 }
 
 /// The warnings that depend on the policies.
@@ -100,17 +141,35 @@ pub(crate) fn policy_warnings<'a>(
             mistake: FieldError::new("spec.keys", message),
         }];
     }
-    let without_key = policy_without_key(binding, &in_domain).or_else(|| override_without_key(binding, &matching));
+    let without_key =
+        policy_that_never_applies(binding, &in_domain).or_else(|| override_without_key(binding, &matching));
     without_key.into_iter().map(BindingWarning::from).chain(cost_warnings(binding, &matching)).collect()
 }
 
-/// Conditions, and the policies of other namespaces, may be meant for other callers.
-fn policy_without_key(binding: &Binding, in_domain: &[&Policy]) -> Option<FieldError> {
+/// The policies of other namespaces are meant for other callers. So is one that asks for another constant or route, or for a key
+/// that it does not count by.
+fn policy_that_never_applies(binding: &Binding, in_domain: &[&Policy]) -> Option<FieldError> {
+    let selects_others = |condition: &KeyMatch| {
+        binding.keys.iter().filter(|key| key.key == condition.key).any(|key| match &key.source {
+            KeySource::Constant(value) => !condition.holds(Some(value)),
+            KeySource::Route if !binding.routes.is_empty() && may_hold(condition, &key.source) => {
+                !binding.route_names().any(|route| condition.holds(Some(&policy_ref(&route))))
+            }
+            _ => false,
+        })
+    };
     let is_meant = |policy: &&&Policy| {
-        policy.name.namespace == binding.name.namespace && policy.matches.is_empty() && !policy.options.fallback
+        policy.name.namespace == binding.name.namespace
+            && !policy.options.fallback
+            && !policy.matches.iter().any(selects_others)
     };
     in_domain.iter().filter(is_meant).find_map(|policy| {
-        let why = obstacle(binding, policy).filter(|it| matches!(it, Obstacle::NoKey(_)))?.text();
+        let is_mistake = |obstacle: &Obstacle<'_>| match obstacle {
+            Obstacle::Disabled => false,
+            Obstacle::NoKey(key) => policy.count_by.iter().any(|counted| counted == key),
+            Obstacle::NoValue(_) => true,
+        };
+        let why = obstacle(binding, policy).filter(is_mistake)?.text();
         Some(FieldError::new(
             "spec.keys",
             format!("{} counts none of its requests: it {why}", policy_ref(&policy.name)),
@@ -144,6 +203,7 @@ fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<BindingWarning>
         let has_unit = |limit: &Limit| limit.unit.as_deref() == Some(&cost.unit);
         let is_too_low =
             |(policy, limit): &(&Policy, &Limit)| has_unit(limit) && never_admits(policy, limit, cost.reserve);
+        let (field, remedy) = if cost.is_settled() { ("reserve", "reserve less") } else { ("value", "charge less") };
         if !limits().any(|(_, limit)| has_unit(limit)) {
             let unit = quoted(&cost.unit);
             let message = format!(
@@ -152,21 +212,21 @@ fn cost_warnings(binding: &Binding, matching: &[&Policy]) -> Vec<BindingWarning>
             found.push(FieldError::new(format!("spec.costs[{i}].unit"), message).into());
         } else if let Some((policy, limit)) = limits().find(is_too_low) {
             let message = format!(
-                "{} is more than {} ever admits ({}), so it denies every request without an override; reserve less",
+                "{} is more than {} ever admits ({}), so it denies every request without an override; {remedy}",
                 cost.reserve,
                 name(policy, limit),
                 limit.capacity()
             );
-            let mistake = FieldError::new(format!("spec.costs[{i}].reserve"), message);
+            let mistake = FieldError::new(format!("spec.costs[{i}].{field}"), message);
             found.push(BindingWarning { effect: MistakeEffect::DeniesEverything, mistake });
         } else if let Some((policy, limit)) = overridden().find(is_too_low) {
             let message = format!(
-                "{} is more than an override of {} ever admits ({}), so it denies all its requests; reserve less",
+                "{} is more than an override of {} ever admits ({}), so it denies all its requests; {remedy}",
                 cost.reserve,
                 name(policy, limit),
                 limit.capacity()
             );
-            found.push(FieldError::new(format!("spec.costs[{i}].reserve"), message).into());
+            found.push(FieldError::new(format!("spec.costs[{i}].{field}"), message).into());
         }
     }
     let uncharged = limits().find_map(|(policy, limit)| {
@@ -235,13 +295,18 @@ fn may_hold(condition: &KeyMatch, source: &KeySource) -> bool {
         _ if value.is_empty() => true,
         KeySource::Path => value.starts_with('/') && !value.contains('?'),
         KeySource::Method => !value.contains(char::is_lowercase),
-        KeySource::Host => !value.contains(char::is_uppercase) && value.matches(':').count() != 1,
+        KeySource::Host => {
+            let has_port = value.contains("]:") || (value.contains(':') && !value.contains(['[', ']']));
+            !value.contains(char::is_uppercase) && !has_port
+        }
         KeySource::Route => value.contains('/'),
         _ => true,
     };
     match (source, &condition.value) {
         (KeySource::Constant(value), _) => condition.holds(Some(value)),
-        (_, ValueMatch::Exact(value)) | (KeySource::Path, ValueMatch::Prefix(value)) => can_be(value),
+        (_, ValueMatch::Exact(value))
+        | (KeySource::Path, ValueMatch::Prefix(value))
+        | (KeySource::Host, ValueMatch::Prefix(value) | ValueMatch::Suffix(value)) => can_be(value),
         (_, ValueMatch::In(values)) => values.iter().any(can_be),
         _ => true,
     }

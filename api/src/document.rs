@@ -144,7 +144,9 @@ pub(crate) fn override_from_value(value: Value) -> Result<QuotaOverride, Vec<Fie
 
 pub(crate) fn binding_from_value(mut value: Value) -> Result<Binding, Vec<FieldError>> {
     if let Some(spec) = value.get_mut("spec").and_then(Value::as_mapping_mut) {
-        let has_default = |key: &Value| matches!(key.as_str(), Some("targetRefs" | "failOpen" | "timeout" | "costs"));
+        let has_default = |key: &Value| {
+            matches!(key.as_str(), Some("targetRefs" | "failOpen" | "timeout" | "costs" | "allowUnmetered"))
+        };
         spec.retain(|key, value| !(value.is_null() && has_default(key)));
     }
     let (metadata, spec) = resource(value, BINDING_KIND)?;
@@ -201,19 +203,19 @@ fn as_yaml_1_1(value: &mut Value) {
             for (key, value) in fields {
                 match (key.as_str(), value.as_str()) {
                     (
-                        Some("any" | "not" | "exempt" | "soft" | "failOpen"),
+                        Some("any" | "not" | "exempt" | "soft" | "failOpen" | "askForUsage" | "allowUnmetered"),
                         Some("y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON"),
                     ) => {
                         *value = true.into();
                     }
                     (
-                        Some("not" | "exempt" | "soft" | "failOpen"),
+                        Some("not" | "exempt" | "soft" | "failOpen" | "askForUsage" | "allowUnmetered"),
                         Some("n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF"),
                     ) => {
                         *value = false.into();
                     }
                     (Some("not" | "exempt"), None) if value.is_null() => *value = false.into(),
-                    (Some("limit" | "burst" | "priority" | "reserve"), Some(text))
+                    (Some("limit" | "burst" | "priority" | "reserve" | "atLeast"), Some(text))
                         if text.contains('_') && !text.starts_with(['0', '_']) =>
                     {
                         if let Ok(number) = text.replace('_', "").parse::<i64>() {

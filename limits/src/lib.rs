@@ -35,6 +35,7 @@ mod testing;
 pub mod binding {
     pub use crate::log::bindings::{BindingChange, BindingOutcome, BindingRefusal};
     pub use crate::policy::binding::{Binding, BindingCost, BindingKey, BindingRef, CostSource, KeySource};
+    pub use crate::policy::model_usage::{Measure, ModelUsage, Tokens, Weights};
     pub use crate::tables::binding_table::{BindingLookup, BindingTable, StoredBinding};
 }
 

@@ -146,7 +146,7 @@ paths:
       security: *decide
       description: |
         [No limit denies a report](../accounts.md#reports). Reports have their own idempotency keys, so a report can reuse the `id`
-        of the check before it. [Token budgets](../../guides/token-budgets.md#check-first-and-report-later) has an example.
+        of the check before it. [Reserve costs](../../guides/reservations.md#check-first-and-report-later) has an example.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:

@@ -129,8 +129,8 @@ paths:
 
         | the binding | response |
         |---|---|
-        | has only keys from `Header`, `Path` and `Constant` | as for [`/v1/authorize`](#get-v1authorize) |
-        | has other keys, or `costs` | `deny_status` and `X-RateLimit-Decision: refused`. These need Envoy's external processing |
+        | has only keys from `Header`, `HeaderDigest`, `Path` and `Constant`, and only `Constant` costs | as for [`/v1/authorize`](#get-v1authorize) |
+        | has other keys or costs | `deny_status` and `X-RateLimit-Decision: refused`. These need Envoy's external processing |
         | was deleted within the last day | 200; nothing is counted |
         | does not exist | `deny_status` and `X-RateLimit-Decision: refused` |
 

@@ -4,7 +4,7 @@ tag:
   x-summary: Reservations, for costs that are known later
   description: |
     A reservation charges estimated hits and costs, and you settle it when the actual numbers are known. It also holds the slots
-    of a [concurrency limit](../policies.md#concurrency). [Token budgets](../../guides/token-budgets.md) has an example with an LLM.
+    of a [concurrency limit](../policies.md#concurrency). [Reserve costs](../../guides/reservations.md) has an example with an LLM.
 
     The [routes for owners](locks.md#post-v1ownersownerrenew) renew or release all reservations of an owner at once.
 

@@ -96,3 +96,11 @@ pub(super) fn check_limit_name(path: &str, name: &str, errors: &mut Errors) {
         errors.add(path, message);
     }
 }
+
+/// The name in lower case, as HTTP/2 has it. Its length is checked already.
+pub(super) fn header_name(path: &str, name: &str, remedy: &str, errors: &mut Errors) -> String {
+    if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-!#$%&'*+.^_`|~".contains(&byte)) {
+        errors.add(path, format!("{} is not a valid header name; {remedy}", quoted(name)));
+    }
+    name.to_ascii_lowercase()
+}

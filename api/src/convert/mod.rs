@@ -16,6 +16,7 @@ use crate::error::{InvalidPolicy, quoted};
 use crate::spec::{DOMAIN_BYTES_MAX, PolicyDocument, PolicyMetadata, QuotaPolicySpec};
 
 mod accounts;
+mod binding_cost;
 mod checks;
 mod inline_overrides;
 mod limits;

@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration as StdDuration;
 
-use quorate_limits::binding::{Binding, BindingCost, BindingKey, CostSource, KeySource};
-use quorate_limits::{Costs, Limit};
+use quorate_limits::binding::{Binding, BindingKey, KeySource};
 
-use super::checks::{Errors, TEXT_BYTES_MAX, check_dns_subdomain, check_unit, metadata, object_name};
-use super::limits::hits_spec;
+use super::binding_cost::{cost_spec, costs};
+use super::checks::{Errors, TEXT_BYTES_MAX, check_dns_subdomain, header_name, metadata, object_name};
 use crate::duration::Duration;
 use crate::error::{InvalidPolicy, quoted};
 use crate::spec::{
-    BindingDocument, CostFrom, CostSpec, DOMAIN_BYTES_MAX, ENTRIES_MAX, KeyFrom, KeySpec, NO_NAMESPACE, NO_SECTION,
-    QuotaBindingSpec, ROUTE_GROUP, ROUTE_KIND, TIMEOUT_BOUNDS, TargetRef,
+    BindingDocument, DOMAIN_BYTES_MAX, ENTRIES_MAX, KeyFrom, KeySpec, NO_NAMESPACE, NO_SECTION, QuotaBindingSpec,
+    ROUTE_GROUP, ROUTE_KIND, TIMEOUT_BOUNDS, TargetRef,
 };
 
 const TIMEOUTS: RangeInclusive<StdDuration> = StdDuration::from_millis(10)..=StdDuration::from_secs(10);
@@ -32,7 +31,7 @@ impl TryFrom<&BindingDocument> for Binding {
             errors.add("spec.timeout", format!("{} is out of bounds; {TIMEOUT_BOUNDS}", spec.timeout));
         }
         let keys = keys(&spec.keys, &mut errors);
-        let costs = costs(&spec.costs, &mut errors);
+        let costs = costs(spec, &mut errors);
         errors.finish()?;
         Ok(Self { name, domain: spec.domain.clone(), routes, timeout, keys, costs })
     }
@@ -94,7 +93,7 @@ fn key_source(path: &str, spec: &KeySpec, errors: &mut Errors) -> KeySource {
     };
     let source = match spec.from {
         KeyFrom::Claim => KeySource::Claim(required(&name_path, spec.name.as_ref(), "name the claim, as in name: sub")),
-        KeyFrom::Header => {
+        KeyFrom::Header | KeyFrom::HeaderDigest => {
             let name = required(&name_path, spec.name.as_ref(), "name the header, as in name: X-Client-Id");
             let remedy = match name.as_str() {
                 ":path" => "write from: Path, without a name",
@@ -102,7 +101,8 @@ fn key_source(path: &str, spec: &KeySpec, errors: &mut Errors) -> KeySource {
                 ":authority" => "write from: Host, without a name",
                 _ => "write it like X-Client-Id",
             };
-            KeySource::Header(header_name(&name_path, &name, remedy, errors))
+            let name = header_name(&name_path, &name, remedy, errors);
+            if spec.from == KeyFrom::Header { KeySource::Header(name) } else { KeySource::HeaderDigest(name) }
         }
         KeyFrom::Address => KeySource::Address,
         KeyFrom::Path => KeySource::Path,
@@ -114,67 +114,15 @@ fn key_source(path: &str, spec: &KeySpec, errors: &mut Errors) -> KeySource {
         }
     };
     let from = spec.from;
-    if spec.name.is_some() && !matches!(from, KeyFrom::Claim | KeyFrom::Header) {
-        errors.add(&name_path, format!("is only valid for Claim and Header; leave it out of a key from {from:?}"));
+    if spec.name.is_some() && !matches!(from, KeyFrom::Claim | KeyFrom::Header | KeyFrom::HeaderDigest) {
+        let remedy = format!("leave it out of a key from {from:?}");
+        errors.add(&name_path, format!("is only valid for Claim and Header, and for HeaderDigest; {remedy}"));
     }
     if spec.value.is_some() && from != KeyFrom::Constant {
         let remedy = format!("leave it out of a key from {from:?}; a policy's match selects values");
         errors.add(&value_path, format!("is only valid for Constant; {remedy}"));
     }
     source
-}
-
-/// The name in lower case, as HTTP/2 has it. Its length is checked already.
-fn header_name(path: &str, name: &str, remedy: &str, errors: &mut Errors) -> String {
-    if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-!#$%&'*+.^_`|~".contains(&byte)) {
-        errors.add(path, format!("{} is not a valid header name; {remedy}", quoted(name)));
-    }
-    name.to_ascii_lowercase()
-}
-
-fn costs(given: &[CostSpec], errors: &mut Errors) -> Vec<BindingCost> {
-    errors.check_count("spec.costs", given.len(), 0, Costs::UNITS_MAX);
-    let mut seen = BTreeSet::new();
-    let cost = |(i, spec): (usize, &CostSpec)| {
-        let path = |field: &str| format!("spec.costs[{i}].{field}");
-        check_unit(&path("unit"), &spec.unit, errors);
-        if !seen.insert(spec.unit.clone()) {
-            errors.add(&path("unit"), format!("{} is a duplicate; name each unit once", quoted(&spec.unit)));
-        }
-        let reserve = u64::try_from(spec.reserve).unwrap_or(0);
-        if !(1..=Limit::LIMIT_MAX).contains(&reserve) {
-            let (given, max) = (spec.reserve, Limit::LIMIT_MAX);
-            let remedy = format!("give 1 to {max}: what a request is charged if its cost cannot be read");
-            errors.add(&path("reserve"), format!("{given} is out of bounds; {remedy}"));
-        }
-        errors.check_text(&path("name"), &spec.name, 1, TEXT_BYTES_MAX);
-        let source = match spec.from {
-            CostFrom::ResponseJson => CostSource::ResponseJson(json_pointer(&path("name"), &spec.name, errors)),
-            CostFrom::ResponseHeader => CostSource::ResponseHeader(header_name(
-                &path("name"),
-                &spec.name,
-                "write it like X-Tokens-Used",
-                errors,
-            )),
-        };
-        BindingCost { unit: spec.unit.clone(), reserve, source }
-    };
-    given.iter().enumerate().map(cost).collect()
-}
-
-/// A pointer of RFC 6901. Its length is checked already.
-fn json_pointer(path: &str, pointer: &str, errors: &mut Errors) -> String {
-    let remedy = if !pointer.is_empty() && !pointer.starts_with('/') {
-        Some("put a slash before each field, as in /usage/total_tokens")
-    } else if pointer.split('~').skip(1).any(|rest| !rest.starts_with(['0', '1'])) {
-        Some("within the name of a field, write ~0 for ~ and ~1 for /")
-    } else {
-        None
-    };
-    if let Some(remedy) = remedy {
-        errors.add(path, format!("{} is not a JSON pointer; {remedy}", quoted(pointer)));
-    }
-    pointer.to_owned()
 }
 
 /// The resource that parses to this binding. Nodes know neither `clusterRef` nor `failOpen`.
@@ -189,6 +137,8 @@ impl From<&Binding> for BindingDocument {
             timeout: timeout.unwrap_or(Duration::MAX),
             keys: binding.keys.iter().map(key_spec).collect(),
             costs: binding.costs.iter().map(cost_spec).collect(),
+            ask_for_usage: binding.model_usage().is_some_and(|usage| !usage.asks_for_usage).then_some(false),
+            allow_unmetered: binding.model_usage().is_some_and(|usage| usage.allows_unmetered),
         };
         Self::new(metadata(&binding.name), spec)
     }
@@ -198,6 +148,7 @@ fn key_spec(key: &BindingKey) -> KeySpec {
     let (from, name, value) = match &key.source {
         KeySource::Claim(name) => (KeyFrom::Claim, Some(name), None),
         KeySource::Header(name) => (KeyFrom::Header, Some(name), None),
+        KeySource::HeaderDigest(name) => (KeyFrom::HeaderDigest, Some(name), None),
         KeySource::Address => (KeyFrom::Address, None, None),
         KeySource::Path => (KeyFrom::Path, None, None),
         KeySource::Method => (KeyFrom::Method, None, None),
@@ -206,12 +157,4 @@ fn key_spec(key: &BindingKey) -> KeySpec {
         KeySource::Constant(value) => (KeyFrom::Constant, None, Some(value)),
     };
     KeySpec { key: key.key.clone(), from, name: name.cloned(), value: value.cloned() }
-}
-
-fn cost_spec(cost: &BindingCost) -> CostSpec {
-    let (from, name) = match &cost.source {
-        CostSource::ResponseJson(pointer) => (CostFrom::ResponseJson, pointer),
-        CostSource::ResponseHeader(name) => (CostFrom::ResponseHeader, name),
-    };
-    CostSpec { unit: cost.unit.clone(), reserve: hits_spec(cost.reserve), from, name: name.clone() }
 }

@@ -11,6 +11,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 pub use self::accounts::AccountsSpec;
+pub use self::binding_cost::{CostFrom, CostSpec, WeightsSpec};
 pub use self::inline_overrides::{OverrideLimit, OverrideSpec};
 use self::inline_overrides::{for_each_override, no_override_with};
 pub use self::limits::LimitSpec;
@@ -18,15 +19,15 @@ pub(crate) use self::limits::algorithm;
 pub use self::matches::{AddressSpec, Match};
 use self::matches::{distinct_matches, valid_networks};
 pub use self::quota_binding::{
-    BINDING_KIND, BindingDocument, CostFrom, CostSpec, KeyFrom, KeySpec, QuotaBindingSpec, ROUTE_GROUP, ROUTE_KIND,
-    TargetRef,
+    BINDING_KIND, BindingDocument, KeyFrom, KeySpec, QuotaBindingSpec, ROUTE_GROUP, ROUTE_KIND, TargetRef,
 };
-pub(crate) use self::quota_binding::{NO_NAMESPACE, NO_SECTION, TIMEOUT_BOUNDS, key_from};
+pub(crate) use self::quota_binding::{NO_NAMESPACE, NO_SECTION, ONLY_WITH_MODEL_USAGE, TIMEOUT_BOUNDS, key_from};
 pub(crate) use self::quota_override::{NO_WINDOW, ONLY_NEGATED};
 pub use self::quota_override::{OVERRIDE_KIND, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
 use crate::duration::Duration;
 
 mod accounts;
+pub(crate) mod binding_cost;
 mod inline_overrides;
 mod limits;
 mod matches;

@@ -1,11 +1,11 @@
 //! The spec of a `QuotaBinding`: which requests of a gateway go to a domain, and where their keys and costs come from.
 
+use quorate_limits::Costs;
 use quorate_limits::binding::Binding;
-use quorate_limits::{Costs, Limit};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::{API_VERSION, ClusterRef, ENTRIES_MAX, PolicyMetadata, default_domain};
+use super::{API_VERSION, ClusterRef, CostSpec, ENTRIES_MAX, PolicyMetadata, default_domain};
 use crate::duration::Duration;
 
 pub const BINDING_KIND: &str = "QuotaBinding";
@@ -17,8 +17,10 @@ pub const ROUTE_KIND: &str = "HTTPRoute";
 pub(crate) const TIMEOUT_BOUNDS: &str = "give 10ms to 10s";
 pub(crate) const NO_NAMESPACE: &str = "is not supported: a binding targets routes of its own namespace; leave it out, and put the binding next to the route";
 pub(crate) const NO_SECTION: &str = "is not supported: a binding targets whole routes; leave it out, and match on a key from Path or Method in the policy";
+pub(crate) const ONLY_WITH_MODEL_USAGE: &str = "is only valid with a cost from ModelUsage; leave it out";
+const HAS_MODEL_USAGE: &str = "(has(self.costs) && self.costs.exists(cost, cost.from == 'ModelUsage'))";
 /// The characters of a token in RFC 9110.
-const HEADER_NAME: &str = "^[-!#$%&'*+.^_`|~0-9A-Za-z]+$";
+pub(super) const HEADER_NAME: &str = "^[-!#$%&'*+.^_`|~0-9A-Za-z]+$";
 
 /// A `QuotaBinding` as the HTTP API shows it: the resource without what only Kubernetes knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -48,6 +50,16 @@ impl BindingDocument {
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `keys`")]
 #[schemars(extend("x-kubernetes-validations" = [
     {"rule": "has(self.clusterRef)", "message": "is missing; write clusterRef: {name: …}", "fieldPath": ".clusterRef"},
+    {
+        "rule": format!("!has(self.askForUsage) || self.askForUsage || {HAS_MODEL_USAGE}"),
+        "message": ONLY_WITH_MODEL_USAGE,
+        "fieldPath": ".askForUsage",
+    },
+    {
+        "rule": format!("!has(self.allowUnmetered) || !self.allowUnmetered || {HAS_MODEL_USAGE}"),
+        "message": ONLY_WITH_MODEL_USAGE,
+        "fieldPath": ".allowUnmetered",
+    },
 ]))]
 pub struct QuotaBindingSpec {
     /// The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored
@@ -81,11 +93,20 @@ pub struct QuotaBindingSpec {
     #[schemars(length(min = 1, max = ENTRIES_MAX))]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["key"]))]
     pub keys: Vec<KeySpec>,
-    /// Costs that only the response tells. They are reserved when the request arrives, and settled when the response ends.
+    /// What a request costs besides its hit. Costs that only the response tells are reserved when the request arrives, and
+    /// settled when the response ends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = Costs::UNITS_MAX))]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["unit"]))]
     pub costs: Vec<CostSpec>,
+    /// Only with a cost from `ModelUsage`. By default the node adds `stream_options.include_usage` to streamed completions, so
+    /// that they report their tokens. `false` is for backends that refuse this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ask_for_usage: Option<bool>,
+    /// Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be
+    /// read, and charges each its `reserve`. By default they are refused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unmetered: bool,
 }
 
 /// A route in the binding's namespace.
@@ -131,13 +152,13 @@ impl TargetRef {
 #[schemars(extend("x-kubernetes-validations" = [
     {"rule": "bytes(self.key).size() <= 256", "message": "key has more than 256 bytes", "fieldPath": ".key"},
     {
-        "rule": "has(self.name) || (self.from != 'Claim' && self.from != 'Header')",
+        "rule": "has(self.name) || (self.from != 'Claim' && self.from != 'Header' && self.from != 'HeaderDigest')",
         "message": "is missing; name the claim or header",
         "fieldPath": ".name",
     },
     {
-        "rule": "!has(self.name) || self.from == 'Claim' || self.from == 'Header'",
-        "message": "is only valid for Claim and Header; leave it out",
+        "rule": "!has(self.name) || self.from == 'Claim' || self.from == 'Header' || self.from == 'HeaderDigest'",
+        "message": "is only valid for Claim and Header, and for HeaderDigest; leave it out",
         "fieldPath": ".name",
     },
     {
@@ -146,7 +167,7 @@ impl TargetRef {
         "fieldPath": ".name",
     },
     {
-        "rule": format!("!has(self.name) || self.from != 'Header' || self.name.matches(\"{HEADER_NAME}\")"),
+        "rule": format!("!has(self.name) || !self.from.startsWith('Header') || self.name.matches(\"{HEADER_NAME}\")"),
         "message": "is not a valid header name; write it like X-Client-Id",
         "fieldPath": ".name",
     },
@@ -170,12 +191,12 @@ pub struct KeySpec {
     /// The key, as policies name it in `countBy` and `match`. Unique within the binding.
     #[schemars(length(min = 1, max = 256))]
     pub key: String,
-    /// The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the client's
-    /// `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without the port, the `Route` as
-    /// `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
+    /// The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the `HeaderDigest`
+    /// of a secret header, the client's `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without
+    /// the port, the `Route` as `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
     #[schemars(schema_with = "key_from")]
     pub from: KeyFrom,
-    /// The name of the `Claim` or `Header`.
+    /// The name of the claim or header. For a nested claim it can be a JSON pointer, such as `/kubernetes.io/namespace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub name: Option<String>,
@@ -195,46 +216,7 @@ pub enum KeyFrom {
     Host,
     Route,
     Constant,
-}
-
-/// A cost that is read from the response.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[serde(expecting = "an object with `unit`, `reserve`, `from` and `name`")]
-#[schemars(extend("x-kubernetes-validations" = [
-    {"rule": "bytes(self.name).size() <= 256", "message": "name has more than 256 bytes", "fieldPath": ".name"},
-    {
-        "rule": "self.from != 'ResponseJson' || self.name.matches('^/([^~]|~[01])*$')",
-        "message": "is not a JSON pointer; write it like /usage/total_tokens",
-        "fieldPath": ".name",
-    },
-    {
-        "rule": format!("self.from != 'ResponseHeader' || self.name.matches(\"{HEADER_NAME}\")"),
-        "message": "is not a valid header name; write it like X-Tokens-Used",
-        "fieldPath": ".name",
-    },
-]))]
-#[schemars(rename = "BindingCost")]
-pub struct CostSpec {
-    /// The `unit` of the limits that count this cost, such as `tokens`. Unique within the binding.
-    #[schemars(length(min = 1, max = Costs::UNIT_BYTES_MAX), regex(pattern = r"^[-._A-Za-z0-9]+$"))]
-    pub unit: String,
-    /// The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read.
-    #[schemars(range(min = 1, max = Limit::LIMIT_MAX))]
-    pub reserve: i64,
-    /// The source of the real cost: `ResponseJson` reads a JSON body or the last server-sent event that has it, and
-    /// `ResponseHeader` a header of the response.
-    #[schemars(schema_with = "cost_from")]
-    pub from: CostFrom,
-    /// A JSON pointer such as `/usage/total_tokens` for `ResponseJson`, or the name of the `ResponseHeader`.
-    #[schemars(length(min = 1, max = 256))]
-    pub name: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CostFrom {
-    ResponseJson,
-    ResponseHeader,
+    HeaderDigest,
 }
 
 fn default_timeout() -> Duration {
@@ -252,10 +234,6 @@ fn route_kind() -> String {
 pub(crate) fn key_from(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
-        "enum": ["Claim", "Header", "Address", "Path", "Method", "Host", "Route", "Constant"],
+        "enum": ["Claim", "Header", "Address", "Path", "Method", "Host", "Route", "Constant", "HeaderDigest"],
     })
-}
-
-fn cost_from(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "type": "string", "enum": ["ResponseJson", "ResponseHeader"] })
 }

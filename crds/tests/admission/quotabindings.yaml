@@ -169,8 +169,8 @@
   refusedByNode: 'spec.costs[0].reserve'
 - name: reserve_is_missing
   spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, from: ResponseJson, name: /n}]}
-  refused: 'spec.costs[0].reserve: Required value'
-  refusedByNode: 'missing field `reserve`'
+  refused: 'is missing; give the amount to reserve'
+  refusedByNode: 'is missing; give the amount to reserve'
 - name: reserve_is_too_large
   spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 9000000000000000000, from: ResponseJson, name: /n}]}
   refused: 'spec.costs[0].reserve'
@@ -187,3 +187,77 @@
   spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u0, reserve: 1, from: ResponseJson, name: /n}, {unit: u1, reserve: 1, from: ResponseJson, name: /n}, {unit: u2, reserve: 1, from: ResponseJson, name: /n}, {unit: u3, reserve: 1, from: ResponseJson, name: /n}, {unit: u4, reserve: 1, from: ResponseJson, name: /n}, {unit: u5, reserve: 1, from: ResponseJson, name: /n}, {unit: u6, reserve: 1, from: ResponseJson, name: /n}, {unit: u7, reserve: 1, from: ResponseJson, name: /n}, {unit: u8, reserve: 1, from: ResponseJson, name: /n}]}
   refused: 'spec.costs'
   refusedByNode: 'spec.costs'
+- name: model_usage
+  spec: {clusterRef: {name: edge}, keys: [{key: a, from: HeaderDigest, name: Authorization}], askForUsage: false, allowUnmetered: true, costs: [{unit: u, reserve: 1, from: ModelUsage, name: cached, atLeast: 0}, {unit: v, reserve: 9, from: ModelUsage, weights: [{model: small-, input: 0.25, cached: 0.000001, cacheWrite: 0, output: 2}, {input: 5, output: 25}]}, {unit: w, from: Constant, value: 5}]}
+- name: digest_without_a_name
+  spec: {clusterRef: {name: edge}, keys: [{key: a, from: HeaderDigest}]}
+  refused: 'is missing; name the'
+  refusedByNode: 'is missing; name the'
+- name: digest_of_no_header
+  spec: {clusterRef: {name: edge}, keys: [{key: a, from: HeaderDigest, name: a b}]}
+  refused: 'is not a valid header name'
+  refusedByNode: 'is not a valid header name'
+- name: pointer_is_missing
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ResponseJson}]}
+  refused: 'is missing; give the JSON pointer'
+  refusedByNode: 'is missing; give the JSON pointer'
+- name: unknown_kind_of_tokens
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, name: prompt}]}
+  refused: 'is not a kind of tokens'
+  refusedByNode: 'is not a kind of tokens'
+- name: name_and_weights
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, name: input, weights: [{input: 5, output: 25}]}]}
+  refused: 'is not valid next to weights'
+  refusedByNode: 'is not valid next to weights'
+- name: no_default_row
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, weights: [{model: a, input: 1, output: 1}]}]}
+  refused: 'needs exactly one row without model'
+  refusedByNode: 'needs exactly one row without model'
+- name: two_default_rows
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, weights: [{input: 5, output: 25}, {input: 5, output: 25}]}]}
+  refused: 'needs exactly one row without model'
+  refusedByNode: 'needs exactly one row without model'
+- name: model_twice
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, weights: [{model: a, input: 1, output: 1}, {model: a, input: 2, output: 2}, {input: 5, output: 25}]}]}
+  refused: 'duplicate'
+  refusedByNode: 'duplicate'
+- name: negative_weight
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, weights: [{input: -1, output: 1}]}]}
+  refused: 'spec.costs[0].weights[0].input'
+  refusedByNode: 'spec.costs[0].weights[0].input'
+- name: weight_below_a_millionth
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, weights: [{input: 1, output: 0.0000001}]}]}
+  refused: 'is less than a millionth'
+  refusedByNode: 'is less than a millionth'
+- name: weights_for_a_pointer
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ResponseJson, name: /n, weights: [{input: 5, output: 25}]}]}
+  refused: 'is only valid for ModelUsage'
+  refusedByNode: 'is only valid for ModelUsage'
+- name: least_for_a_pointer
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ResponseJson, name: /n, atLeast: 1}]}
+  refused: 'is only valid for ModelUsage'
+  refusedByNode: 'is only valid for ModelUsage'
+- name: constant_cost_without_a_value
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, from: Constant}]}
+  refused: 'give the amount of the Constant'
+  refusedByNode: 'give the amount of the Constant'
+- name: constant_cost_with_a_reserve
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, from: Constant, value: 1, reserve: 1}]}
+  refused: 'is not valid for Constant'
+  refusedByNode: 'is not valid for Constant'
+- name: constant_cost_with_a_name
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, from: Constant, value: 1, name: a}]}
+  refused: 'is not valid for Constant'
+  refusedByNode: 'is not valid for Constant'
+- name: model_usage_with_a_value
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], costs: [{unit: u, reserve: 1, from: ModelUsage, value: 1}]}
+  refused: 'is only valid for Constant'
+  refusedByNode: 'is only valid for Constant'
+- name: asking_for_no_usage
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], askForUsage: false}
+  refused: 'is only valid with a cost from ModelUsage'
+  refusedByNode: 'is only valid with a cost from ModelUsage'
+- name: unmetered_without_usage
+  spec: {clusterRef: {name: edge}, keys: [{key: path, from: Path}], allowUnmetered: true}
+  refused: 'is only valid with a cost from ModelUsage'
+  refusedByNode: 'is only valid with a cost from ModelUsage'

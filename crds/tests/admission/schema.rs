@@ -56,6 +56,7 @@ fn walk(path: &str, schema: &Value, value: &Value, found: &mut Vec<String>) {
         "array" => value.is_array(),
         "string" => value.is_string(),
         "integer" => value.as_f64().is_some_and(|number| number.fract() == 0.0),
+        "number" => value.is_number(),
         "boolean" => value.is_boolean(),
         other => panic!("{path}: this test knows no {other}"),
     };

@@ -54,6 +54,9 @@ pub const BINDINGS: u32 = 4;
 /// kept with their periods. Snapshots have version 5.
 pub const INVOICES: u32 = 5;
 
+/// Bindings can count the usage of models, constant costs and digests of headers, and nodes read more responses correctly.
+pub const MODEL_USAGE: u32 = 5;
+
 /// The highest level that this release can apply.
 pub const LATEST: u32 = 5;
 
@@ -496,5 +499,27 @@ impl Level {
     #[inline]
     pub const fn has_snapshot_version_5(self) -> bool {
         self.0 >= INVOICES
+    }
+}
+
+/// Level 5: bindings.
+impl Level {
+    /// The name of a claim can be a JSON pointer. Before, such a claim was missing.
+    #[inline]
+    pub const fn reads_claim_pointers(self) -> bool {
+        self.0 >= MODEL_USAGE
+    }
+
+    /// Costs are also read from JSON Lines, streamed arrays, AWS event frames and gRPC trailers, and a provider's last event ends
+    /// a stream. Before, such responses cost their reserve.
+    #[inline]
+    pub const fn reads_costs_in_all_streams(self) -> bool {
+        self.0 >= MODEL_USAGE
+    }
+
+    /// A response that delivers nothing, such as a redirect, is free unless it has a cost. Before, only 4xx and 5xx were.
+    #[inline]
+    pub const fn frees_empty_responses(self) -> bool {
+        self.0 >= MODEL_USAGE
     }
 }

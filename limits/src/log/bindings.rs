@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::level::BINDINGS;
 use crate::policy::binding::Binding;
 use crate::policy::{Owner, PolicyName};
 
@@ -22,6 +23,11 @@ impl BindingChange {
 
     pub fn is_empty(&self) -> bool {
         self.put.is_empty() && self.delete.is_empty()
+    }
+
+    /// The feature level from which all members can read it.
+    pub fn feature_level(&self) -> u32 {
+        self.put.iter().map(Binding::feature_level).fold(BINDINGS, u32::max)
     }
 }
 
@@ -48,6 +54,8 @@ pub enum BindingRefusal {
          half of what the other namespaces leave free; delete bindings that are no longer needed"
     )]
     NamespaceFull { namespace: String, count: u64, count_max: u64, bytes: u64, bytes_max: u64 },
-    #[error("a member of this cluster runs a release without bindings; upgrade all members first")]
+    #[error(
+        "a member of this cluster runs a release without bindings, or without these sources; upgrade all members first"
+    )]
     NotYet,
 }

@@ -21,7 +21,7 @@ impl StateMachine {
     }
 
     pub(super) fn plan_bindings(&self, change: &BindingChange) -> Result<PlannedBindings, BindingRefusal> {
-        if !self.state.level.has_bindings() {
+        if !self.state.level.has_bindings() || self.state.level.0 < change.feature_level() {
             return Err(BindingRefusal::NotYet);
         }
         let revision = self.revision() + 1;

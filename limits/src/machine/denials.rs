@@ -1,14 +1,41 @@
-//! Whether a node may repeat a denial without the log.
+//! What a node wants to know about a denial: whether it may repeat it without the log, and whether it may end soon.
 
 use super::StateMachine;
 use crate::base::time::ClusterTime;
 use crate::log::command::Charge;
-use crate::log::outcome::Decision;
+use crate::log::outcome::{Decision, Total};
+use crate::policy::Overdraft;
 
 impl StateMachine {
     /// Whether this denial, which was [evaluated](Self::evaluate) at `now`, would change an account. It must then go through the log.
     pub fn denial_writes(&self, now: ClusterTime, charges: &[Charge], decision: &Decision) -> bool {
         let context = self.state.decision_context(now.max(self.state.now));
         !decision.admitted && self.has_counters() && !context.denied_accounts(charges, decision).is_empty()
+    }
+
+    /// For each limit of these charges, in the order of a decision: whether it would admit them if its open reservations were
+    /// given back.
+    pub fn fit_without_reservations(&self, now: ClusterTime, charges: &[Charge]) -> Vec<bool> {
+        let context = self.state.decision_context(now.max(self.state.now));
+        let (reserved, mut states) = (&self.state.reservations.charges, context.states(charges).into_iter());
+        let mut fit = Vec::new();
+        for (charge, row) in charges.iter().filter_map(|charge| Some((charge, self.state.table.row(charge.policy)?))) {
+            for ((at, (limit, id)), state) in context.limits_of(row, charge).enumerate().zip(&mut states) {
+                let kept = || reserved.kept_in(id, charge.policy, ClusterTime(0));
+                let left = match state.total {
+                    Total::OfAccount { used, allowance, .. } => {
+                        allowance.saturating_sub(used.saturating_sub(reserved.open.newest_of(id)))
+                    }
+                    Total::OfWindow { used } => limit.capacity().saturating_sub(used.saturating_sub(kept())),
+                    Total::Unknown => state.remaining.saturating_add(kept()).min(limit.capacity()),
+                };
+                let wanted = match row.policy.options.overdraft {
+                    Overdraft::Allow => 1,
+                    Overdraft::Deny => charge.amount(&limit, at).unsigned_abs().max(1),
+                };
+                fit.push(wanted <= left);
+            }
+        }
+        fit
     }
 }

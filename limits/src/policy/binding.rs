@@ -1,12 +1,14 @@
 //! Bindings in validated form: which requests of a gateway go to a domain, and where their keys and costs come from. No
-//! decision reads them; the APIs use them to make requests. Needs [`BINDINGS`](crate::base::level::BINDINGS).
+//! decision reads them; the APIs use them to make requests. Needs [`BINDINGS`].
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::codec;
+use crate::base::level::{BINDINGS, MODEL_USAGE};
 use crate::policy::PolicyName;
+use crate::policy::model_usage::ModelUsage;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Binding {
@@ -31,6 +33,24 @@ impl Binding {
     /// Its size in a command and in a snapshot, in bytes.
     pub fn encoded_bytes(&self) -> usize {
         codec::encode(self).len()
+    }
+
+    /// The feature level from which all members can read it.
+    pub fn feature_level(&self) -> u32 {
+        let has_digest = self.keys.iter().any(|key| matches!(key.source, KeySource::HeaderDigest(_)));
+        let has_new_cost = self.costs.iter().any(|cost| match cost.source {
+            CostSource::ResponseJson(_) | CostSource::ResponseHeader(_) => false,
+            CostSource::ModelUsage(_) | CostSource::Constant => true,
+        });
+        if has_digest || has_new_cost { MODEL_USAGE } else { BINDINGS }
+    }
+
+    /// The first of its costs that count a model's usage. All of them have the same options.
+    pub fn model_usage(&self) -> Option<&ModelUsage> {
+        self.costs.iter().find_map(|cost| match &cost.source {
+            CostSource::ModelUsage(usage) => Some(usage),
+            _ => None,
+        })
     }
 
     /// Its routes, each with its namespace.
@@ -62,9 +82,11 @@ pub enum KeySource {
     /// The `HTTPRoute`, as `namespace/name`.
     Route,
     Constant(String),
+    /// A hash of a request header, by its name in lower case. Needs [`MODEL_USAGE`].
+    HeaderDigest(String),
 }
 
-/// A cost that is reserved with the request, and settled with the response.
+/// A cost that is reserved with the request, and settled with the response unless it is constant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingCost {
     pub unit: String,
@@ -73,12 +95,23 @@ pub struct BindingCost {
     pub source: CostSource,
 }
 
+impl BindingCost {
+    /// Whether the response tells the amount.
+    pub fn is_settled(&self) -> bool {
+        self.source != CostSource::Constant
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CostSource {
     /// A JSON pointer into the body, or into the last server-sent event that has it.
     ResponseJson(String),
     /// A response header, by its name in lower case.
     ResponseHeader(String),
+    /// The tokens that a language model reports. Needs [`MODEL_USAGE`].
+    ModelUsage(ModelUsage),
+    /// Always `reserve`. It is charged with the hit. Needs [`MODEL_USAGE`].
+    Constant,
 }
 
 /// How a gateway identifies a binding. A binding and a route with the same name have nothing to do with each other.

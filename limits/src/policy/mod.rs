@@ -9,6 +9,7 @@ pub mod conditions;
 pub mod costs;
 pub mod leases;
 pub mod long_value;
+pub mod model_usage;
 pub mod plan;
 pub mod quota_override;
 pub mod request;

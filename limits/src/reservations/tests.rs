@@ -97,6 +97,22 @@ fn reservation_is_settled_with_fewer_or_more_hits() {
 }
 
 #[test]
+fn request_fits_without_reservations_until_their_hits_are_settled() {
+    for algorithm in ALGORITHMS {
+        let mut world = world(algorithm);
+        let fit = |world: &World| {
+            [400, 401, LIMIT.cast_signed(), 1001].map(|hits| {
+                world.machine.fit_without_reservations(world.machine.now(), &world.attempt_of("a", hits).charges)[0]
+            })
+        };
+        assert!(world.reserve(1, "a", 600) && world.reserve(2, "a", 400));
+        assert_eq!(fit(&world), [true, true, true, false], "{algorithm:?}");
+        world.settle(1, 600);
+        assert_eq!(fit(&world), [true, false, false, false], "{algorithm:?}");
+    }
+}
+
+#[test]
 fn further_hits_are_as_precise_as_a_small_override_asks_for() {
     let limits = vec![limit("minute", Algorithm::SlidingWindow, LIMIT, 60 * SECOND)];
     let mut world = World::new(vec![Policy { limits, ..policy("p") }]);

@@ -14,12 +14,13 @@ use quorate_node_replica::node::Node;
 use quorate_node_replica::span::{Span, in_span};
 
 use crate::address_list::{LOG_INTERVAL, ListWarning, is_list};
-use crate::metrics::{DoorMetrics, Metrics, Uncounted};
+use crate::metrics::{DoorMetrics, Metrics, MissingKeys, Uncounted};
 
 pub(super) struct Caller {
     node: Arc<Node<Tokio>>,
     metrics: DoorMetrics,
     pub list_warning: ListWarning,
+    pub missing_keys: Arc<MissingKeys>,
     unused_costs_logged: Mutex<Option<quorate_node_platform::Instant<Tokio>>>,
     unrecorded_logged: Mutex<Option<quorate_node_platform::Instant<Tokio>>>,
 }
@@ -31,6 +32,7 @@ impl Caller {
             node: Arc::clone(node),
             metrics: metrics.door(api),
             list_warning: ListWarning::default(),
+            missing_keys: Arc::clone(&metrics.missing_keys),
             unused_costs_logged: Mutex::default(),
             unrecorded_logged: Mutex::default(),
         }

@@ -20,6 +20,7 @@ pub fn inputs(parser: &str) -> Vec<Vec<u8>> {
         "check" => vec![checks()],
         "rls" => vec![envoy()],
         "costs" => vec![deep_response()],
+        "model" => vec![long_call()],
         "resp" => vec![redis_transaction()],
         "policy" => vec![policy_text(0).into()],
         "policies" => {
@@ -56,6 +57,12 @@ fn envoy() -> Vec<u8> {
 fn deep_response() -> Vec<u8> {
     let [key, open, close] = ["k", "[", "]"].map(|text| text.repeat(1 << 17));
     format!("/n /deep/0/0\n{{\"{key}\":1,\"deep\":{open}{close},\"n\":130}}").into()
+}
+
+/// A request with a long key, text and options, which is also an event without an end.
+fn long_call() -> Vec<u8> {
+    let long = "k".repeat(1 << 15);
+    format!(r#"{{"{long}":"{long}","stream":true,"stream_options":{{"a":"{long}"}}}}"#).into()
 }
 
 /// A transaction of the Redis protocol with 4096 commands, and nearly 1 MiB.

@@ -30,13 +30,14 @@ use serde::de::DeserializeOwned;
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);
 
-pub const ALL: [(&str, Parser); 19] = [
+pub const ALL: [(&str, Parser); 20] = [
     ("check", check),
     ("bucket", bucket),
     ("query", query),
     ("authorize", authorize),
     ("rls", rls::parse_message),
     ("costs", ext_proc::read_costs),
+    ("model", ext_proc::read_model_call),
     ("resp", resp::fuzz::parse_connection),
     ("headers", headers),
     ("policy", policy),

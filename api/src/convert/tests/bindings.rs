@@ -1,6 +1,6 @@
 //! The rules of a `QuotaBinding`.
 
-use quorate_limits::binding::{Binding, CostSource, KeySource};
+use quorate_limits::binding::{Binding, CostSource, KeySource, Measure, ModelUsage, Weights};
 
 use super::repeated;
 use crate::{BindingDocument, parse_binding};
@@ -126,15 +126,91 @@ fn invalid_cost_is_refused_with_its_path_and_the_remedy() {
         ("reserve: 1", "reserve: 0", ".reserve: 0 is out of bounds; give 1 to"),
         ("reserve: 1", "reserve: -1", ".reserve: -1 is out of bounds"),
         ("reserve: 1", "reserve: 1000000000000001", ".reserve: 1000000000000001 is out of bounds"),
-        ("reserve: 1, ", "", ": missing field `reserve`"),
+        ("reserve: 1, ", "", ".reserve: is missing; give the amount"),
         ("unit: t", "unit: a b", r#".unit: "a b" is not a valid unit"#),
         ("/n", "usage.total", r#".name: "usage.total" is not a JSON pointer; put a slash"#),
         ("/n", "/a~", r#".name: "/a~" is not a JSON pointer; within"#),
         ("/n", "/a~~0", r#".name: "/a~~0" is not a JSON pointer; within"#),
         ("/n", "''", ".name: is empty"),
+        (", name: /n", "", ".name: is missing"),
+        ("/n", "/n, value: 5", ".value: is only valid for Constant"),
+        ("/n", "/n, atLeast: 5", ".atLeast: is only valid for ModelUsage"),
+        ("/n", "/n, weights: [{input: 1, output: 1}]", ".weights: is only valid for ModelUsage"),
+        ("ResponseJson", "ModelUsage", r#".name: "/n" is not a kind of tokens; write total, input"#),
+        ("ResponseJson, name: /n", "ModelUsage, atLeast: -1", ".atLeast: -1 is out of bounds; give 0 to"),
+        ("ResponseJson, name: /n", "Constant, value: 5", ".reserve: is not valid for Constant"),
+        ("reserve: 1, from: ResponseJson", "from: Constant, value: 5", ".name: is not valid for Constant"),
+        ("reserve: 1, from: ResponseJson, name: /n", "from: Constant", ".value: is missing"),
+        ("reserve: 1, from: ResponseJson, name: /n", "from: Constant, value: 0", ".value: 0 is out of bounds"),
         ("ResponseJson", "ResponseHeader", r#".name: "/n" is not a valid header name"#),
     ] {
         assert_one_error(&with_cost(&valid.replace(old, new)), &format!("spec.costs[0]{expected}"));
     }
     assert_one_error(&with_cost(&format!("{valid}}}, {{{valid}")), r#"spec.costs[1].unit: "t" is a duplicate"#);
+}
+
+#[test]
+fn sources_for_models_reach_the_binding_and_come_back() {
+    let binding = parse(
+        "keys: [{key: a, from: HeaderDigest, name: Authorization}], askForUsage: no, allowUnmetered: true,
+         costs: [{unit: a, reserve: 4000, from: ModelUsage}, {unit: b, reserve: 1, from: ModelUsage, name: input, atLeast: 0},
+           {unit: c, reserve: 1, from: ModelUsage, name: output}, {unit: d, reserve: 1, from: ModelUsage, name: cached},
+           {unit: e, from: Constant, value: 5}, {unit: f, reserve: 9, from: ModelUsage, weights: [
+             {model: small-, input: 0.07, cached: 0.000001, output: 2}, {input: 0.0416666, output: 999999999.999999, cacheWrite: 0}]}]",
+    )
+    .unwrap();
+    assert_eq!(binding.keys[0].source, KeySource::HeaderDigest("authorization".to_owned()));
+    let usage = |measure, at_least| {
+        CostSource::ModelUsage(ModelUsage { measure, at_least, asks_for_usage: false, allows_unmetered: true })
+    };
+    let rows = vec![
+        Weights { model: "small-".to_owned(), input: 70_000, output: 2_000_000, cached: 1, cache_write: 70_000 },
+        Weights { model: String::new(), input: 41_667, output: 999_999_999_999_999, cached: 41_667, cache_write: 0 },
+    ];
+    let expected = [
+        (4000, usage(Measure::Total, 4000)),
+        (1, usage(Measure::Input, 0)),
+        (1, usage(Measure::Output, 1)),
+        (1, usage(Measure::Cached, 1)),
+        (5, CostSource::Constant),
+        (9, usage(Measure::Weights(rows), 9)),
+    ];
+    assert_eq!(binding.costs.iter().map(|it| (it.reserve, it.source.clone())).collect::<Vec<_>>(), expected);
+    let json = serde_json::to_vec(&BindingDocument::from(&binding)).unwrap();
+    assert_eq!(parse_binding(&json, false), Ok(binding));
+}
+
+#[test]
+fn invalid_weights_are_refused_with_their_path_and_the_remedy() {
+    let rows = |count| repeated(count, |i| format!("{{model: m{i}, input: 1, output: 1}}"));
+    let with = |rows: &str| with_cost(&format!("unit: t, reserve: 1, from: ModelUsage, weights: [{rows}]"));
+    let default = "{input: 1, output: 1}";
+    parse(&with(&format!("{}, {default}", rows(63)))).unwrap();
+    for (rows, expected) in [
+        (format!("{}, {default}", rows(64)), ": has 65 entries; give at most 64"),
+        (rows(1), ": needs exactly one row without model"),
+        (String::new(), ": needs exactly one row without model"),
+        (format!("{default}, {default}"), ": needs exactly one row without model"),
+        (format!("{0}, {0}, {default}", rows(1)), r#"[1].model: "m0" is a duplicate"#),
+        (format!("{{model: '', input: 1, output: 1}}, {default}"), "[0].model: is empty"),
+        ("{input: -0.5, output: 1}".to_owned(), "[0].input: -0.5 is out of bounds; give 0 to"),
+        ("{input: 1, output: 1000000001}".to_owned(), "[0].output: 1000000001 is out of bounds"),
+        ("{input: 1, output: 1, cached: 0.0000009}".to_owned(), "[0].cached: 9e-7 is less than a millionth"),
+        ("{input: 1}".to_owned(), "[0]: missing field `output`"),
+    ] {
+        assert_one_error(&with(&rows), &format!("spec.costs[0].weights{expected}"));
+    }
+    let with_name = with(default).replace("weights", "name: input, weights");
+    assert_one_error(&with_name, "spec.costs[0].name: is not valid next to weights");
+}
+
+#[test]
+fn options_for_models_need_a_cost_that_they_affect() {
+    for (field, value) in [("askForUsage", false), ("allowUnmetered", true)] {
+        assert_one_error(
+            &format!("{KEYS}, {field}: {value}"),
+            &format!("spec.{field}: is only valid with a cost from"),
+        );
+        assert_eq!(parse(&format!("{KEYS}, {field}: {}", !value)), parse(KEYS));
+    }
 }

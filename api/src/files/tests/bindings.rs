@@ -152,6 +152,60 @@ fn policy_or_override_that_a_binding_cannot_serve_is_reported_next_to_one_that_i
 }
 
 #[test]
+fn policy_that_never_applies_is_reported_next_to_a_general_one_unless_it_is_meant_for_others() {
+    let keys = format!(
+        "targetRefs: [{{name: r}}], keys: [{CLIENT}, {{key: host, from: Host}}, {{key: tier, from: Constant, value: web}},
+         {{key: route, from: Route}}]"
+    );
+    let misfits = |fields: &str| {
+        let special = document("QuotaPolicy", "special", &format!("limits: [{{{DAILY}}}], {fields}"));
+        words(&files(&[POLICY, &special, &document("QuotaBinding", "a", &keys)]).unwrap().binding_misfits)
+    };
+    for (fields, expected) in [
+        ("match: [{key: host, exact: 'shop.example:8443'}]", "without the port"),
+        ("match: [{key: host, suffix: ':8443'}]", "without the port"),
+        ("match: [{key: host, exact: '[::1]:8443'}]", "without the port"),
+        ("match: [{key: host, exact: shop.example}], countBy: [org]", r#"needs the key "org""#),
+        ("match: [{key: org, prefix: a}], countBy: [org]", r#"needs the key "org""#),
+        ("match: [{key: route, exact: shop/r}], countBy: [org]", r#"needs the key "org""#),
+    ] {
+        assert_one(&misfits(fields), "shop/special counts none of its requests: it ");
+        assert_one(&misfits(fields), expected);
+    }
+    for fields in [
+        "match: [{key: host, exact: '[::1]'}]",
+        "match: [{key: job, exact: export}]",
+        "match: [{key: tier, exact: app}], countBy: [org]",
+        "match: [{key: route, exact: shop/other}], countBy: [org]",
+    ] {
+        assert_eq!(misfits(fields), [""; 0], "{fields}");
+    }
+}
+
+#[test]
+fn secret_in_a_plain_header_and_wildcards_are_reported() {
+    let (hits, tokens) = (format!("limits: [{{{DAILY}}}]"), format!("limits: [{{{DAILY}, unit: t}}]"));
+    for name in ["Authorization", "X-Api-Key"] {
+        let keys = |from| format!("keys: [{{key: client_id, from: {from}, name: {name}}}]");
+        assert_one(&warned(&keys("Header"), &hits), "use from: HeaderDigest");
+        assert_eq!(warned(&keys("HeaderDigest"), &hits), [""; 0]);
+    }
+    for (source, expected) in [
+        ("ResponseJson, name: '/*/n'", "spec.costs[0].name: * and - match no element"),
+        ("ResponseJson, name: /-/n", "spec.costs[0].name: * and - match no element"),
+        (
+            "ModelUsage, weights: [{input: 1, output: 1}, {model: 'a-*', input: 1, output: 1}]",
+            "weights[1].model: * is no",
+        ),
+    ] {
+        assert_one(
+            &warned(&format!("keys: [{CLIENT}], costs: [{{unit: t, reserve: 1, from: {source}}}]"), &tokens),
+            expected,
+        );
+    }
+}
+
+#[test]
 fn host_header_and_dotted_pointer_are_reported() {
     let hits = format!("limits: [{{{DAILY}}}]");
     assert_one(&warned("keys: [{key: client_id, from: Header, name: Host}]", &hits), "X-Forwarded-Host");

@@ -82,9 +82,9 @@ fn kind(field: &Value) -> String {
         "object" if field.get("additionalProperties").is_some() => format!("map{}", most("maxProperties")),
         "string" if field["format"] == "date-time" => "time".to_owned(),
         "string" => format!("text{}", most("maxLength")),
-        "integer" => match (field["minimum"].as_f64(), field["maximum"].as_f64()) {
+        name @ ("integer" | "number") => match (field["minimum"].as_f64(), field["maximum"].as_f64()) {
             (Some(low), Some(high)) => format!("{low} to {high}"),
-            _ => "integer".to_owned(),
+            _ => name.to_owned(),
         },
         // Only quantities have no type.
         "" => "quantity".to_owned(),

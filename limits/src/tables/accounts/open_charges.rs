@@ -54,6 +54,14 @@ impl OpenCharges {
         PeriodCharges { all: self.periods.get(&key).copied().unwrap_or_default(), key, open: self }
     }
 
+    /// The reserved amount in the newest period of a counter that has any.
+    pub fn newest_of(&self, counter: CounterId) -> u64 {
+        let [first, last] =
+            [(0, 0), (u64::MAX, u32::MAX)].map(|(account, number)| (counter, PeriodId { account, number }));
+        let newest = self.periods.range(first..=last).next_back();
+        newest.map_or(0, |(_, sum)| u64::try_from(sum.amount).unwrap_or(u64::MAX))
+    }
+
     /// Whether any period of an account can be settled.
     pub fn has_any(&self, counter: CounterId, account: u64) -> bool {
         let [first, last] = [0, u32::MAX].map(|number| (counter, PeriodId { account, number }));

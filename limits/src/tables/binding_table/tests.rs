@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use super::deleted::REMEMBERED_MAX;
 use super::*;
-use crate::base::level::{CLIENT_QUOTAS, LATEST};
-use crate::binding::{BindingKey, BindingOutcome, KeySource};
+use crate::base::level::{BINDINGS, CLIENT_QUOTAS, LATEST, MODEL_USAGE};
+use crate::binding::{BindingCost, BindingKey, BindingOutcome, CostSource, KeySource, Measure, ModelUsage};
 use crate::testing::{SECOND, World, binding, client, policy, policy_name};
 use crate::{Command, Outcome, Restore, StateMachine};
 
@@ -201,4 +201,20 @@ fn older_cluster_takes_no_binding() {
     world.raise(CLIENT_QUOTAS);
     assert_eq!(put(&mut world, vec![binding("a", &[])]), BindingOutcome::Refused(BindingRefusal::NotYet));
     assert_eq!((world.machine.revision(), lookup(&world, &name("a")).as_str()), (0, "unknown"));
+}
+
+#[test]
+fn new_sources_wait_for_their_level() {
+    let usage = ModelUsage { measure: Measure::Total, at_least: 1, asks_for_usage: true, allows_unmetered: false };
+    let with_cost =
+        |source| Binding { costs: vec![BindingCost { unit: "a".to_owned(), reserve: 1, source }], ..binding("b", &[]) };
+    let keys = vec![BindingKey { key: "key".to_owned(), source: KeySource::HeaderDigest("x-api-key".to_owned()) }];
+    let with_digest = Binding { keys, ..binding("b", &[]) };
+    for new in [with_cost(CostSource::ModelUsage(usage)), with_cost(CostSource::Constant), with_digest] {
+        let mut world = World::new(vec![policy("p")]);
+        world.raise(BINDINGS);
+        assert_eq!(put(&mut world, vec![new.clone()]), BindingOutcome::Refused(BindingRefusal::NotYet));
+        world.raise(MODEL_USAGE);
+        assert!(matches!(put(&mut world, vec![new]), BindingOutcome::Applied { .. }));
+    }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::binding::{Binding, BindingChange, BindingLookup, BindingOutcome, BindingRef};
-use quorate_limits::feature_level::BINDINGS;
 use quorate_limits::{Command, Owner};
 use quorate_node_platform::{Platform, long_work};
 
@@ -41,7 +40,7 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
     ) -> Result<BindingOutcome, Unavailable> {
         self.check_joined(&self.consensus.state().rules())?;
-        if !self.reaches(BINDINGS).await {
+        if !self.reaches(change.feature_level()).await {
             return Err(UnavailableReason::OlderMembers.into());
         }
         let until = P::now() + deadline;
@@ -65,7 +64,9 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
     ) -> Result<BindingChange, Unavailable> {
         self.check_joined(&self.consensus.state().rules())?;
-        if !wanted.is_empty() && !self.reaches(BINDINGS).await {
+        if let Some(level) = wanted.iter().map(Binding::feature_level).max()
+            && !self.reaches(level).await
+        {
             return Err(UnavailableReason::OlderMembers.into());
         }
         let rules = self.confirmed_rules(P::now() + deadline).await?;

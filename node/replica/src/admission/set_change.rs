@@ -51,7 +51,7 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
     ) -> Result<Result<PolicyOutcome, SetRefusal>, Unavailable> {
         let (rules, owner) = (self.current_rules(deadline).await?, overrides.owner);
-        if !self.commits_sets_whole() {
+        if !self.commits_sets_whole() || !self.reaches(bindings.feature_level()).await {
             return Err(UnavailableReason::OlderMembers.into());
         }
         // A large import must not stop decisions if its order cannot matter.

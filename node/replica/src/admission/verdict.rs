@@ -225,6 +225,10 @@ impl Verdict {
         unused
     }
 
+    pub(super) fn charges(&self) -> &[Charge] {
+        &self.matched.charges
+    }
+
     /// The rules on which it is based.
     pub fn rules(&self) -> &Arc<Rules> {
         &self.rules
@@ -356,7 +360,7 @@ pub enum UnavailableReason {
     TooLarge(TooLarge),
     #[error(
         "a member of this cluster runs an older release, or has just joined, and cannot accept policies of this size \
-         or with these fields yet, nor overrides, bindings, costs, reports or accounts; upgrade all members first"
+         or with these fields yet, nor such overrides, bindings, costs, reports or accounts; upgrade all members first"
     )]
     OlderMembers,
     #[error("the outcome is unknown: this node's session with its cluster ended in the meantime")]

@@ -7,14 +7,17 @@ use axum::body::Body;
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
 use quorate_api::http::ErrorCode;
-use quorate_limits::binding::{Binding, BindingLookup, BindingRef, KeySource};
+use quorate_limits::binding::{Binding, BindingCost, BindingLookup, BindingRef};
 use quorate_limits::{Algorithm, Descriptor, Enforcement, Request, Rules};
 use quorate_node_network::security::Role;
 use quorate_node_replica::admission::{AttemptVerdict, Unavailable, UnavailableReason, Verdict};
 use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::denial::{DENY_STATUS, denied};
+use super::filter_settings::FilterSettings;
 use super::head::{self, RawHead};
+use super::meter::Meter;
 use super::reserved::{Reserved, TTL_MAX, reservation};
 use super::streams::StreamPlace;
 use super::{Call, ExternalProcessor};
@@ -22,17 +25,15 @@ use crate::access::Denied;
 use crate::caller::unknown_binding;
 use crate::http::DECISION_DEADLINE;
 use crate::http::authorize::{decided, refused, undecided};
-use crate::metrics::Uncounted;
+use crate::metrics::{FilterMistake, Uncounted};
 use crate::template;
-
-const DENY_STATUS: StatusCode = StatusCode::TOO_MANY_REQUESTS;
 
 /// A request that passes.
 #[derive(Default)]
 pub(super) struct Admitted {
     /// For its response. `None` if its binding was deleted, so that the response is not followed.
     pub headers: Option<HeaderMap>,
-    pub reserved: Option<Reserved>,
+    pub reserved: Option<(Reserved, Meter)>,
 }
 
 pub(super) enum NotAdmitted {
@@ -76,7 +77,7 @@ impl ExternalProcessor {
                 )
                 .into());
             }
-            Err(unavailable) => return self.conclude(&Err(unavailable), None),
+            Err(unavailable) => return self.conclude(&Err(unavailable), None, None),
         };
         call.sender.check_domain(&binding.domain).map_err(|denied| {
             self.access.count_refusal(&denied);
@@ -87,32 +88,46 @@ impl ExternalProcessor {
             let why = format!("namespace {namespace} has too many open streams on this node; send the request again");
             return Err(self.refusal(Uncounted::Overloaded, why).into());
         }
-        let request = self.request(&binding, head).map_err(|why| self.refusal(Uncounted::Invalid, why))?;
+        let settings = head.settings;
+        let (request, meter) = self.request(&binding, head).map_err(|why| self.refusal(Uncounted::Invalid, why))?;
         drop(memory);
         let slots = Slots::of(&self.node.rules(), &request);
-        if slots.is_some() || !binding.costs.is_empty() {
+        self.check_settings(settings, &meter, slots.is_some())?;
+        let is_settled = meter.costs().any(BindingCost::is_settled);
+        if slots.is_some() || is_settled {
             // A dry run denies nothing, even if it cannot take its slots.
-            let is_needed = !binding.costs.is_empty() || slots.is_some_and(|slots| slots.are_enforced);
+            let is_needed = is_settled || slots.is_some_and(|slots| slots.are_enforced);
             match Box::pin(self.reserve(call, &binding, &request, slots, since)).await {
-                Ok((decision, reserved)) => return self.conclude(&decision, reserved),
+                Ok((decision, reserved)) => return self.conclude(&decision, Some(&binding), reserved.zip(Some(meter))),
                 Err(NoReservation { reason, code, why }) if is_needed => {
                     return Err(self.refusal_with_code(reason, code, why).into());
                 }
                 Err(_) => {}
             }
         }
-        self.conclude(&self.callers.decide_for_gateway(since, &request, binding.timeout).await, None)
+        self.conclude(&self.callers.decide_for_gateway(since, &request, binding.timeout).await, Some(&binding), None)
     }
 
-    fn request(&self, binding: &Binding, head: RawHead) -> Result<Request, String> {
-        let descriptor = template::descriptor(&binding.keys, &head.decode(binding)?, self.callers.feature_level())?;
-        for (key, (_, value)) in binding.keys.iter().zip(&descriptor.entries) {
-            if let (KeySource::Claim(claim), "") = (&key.source, value.as_str()) {
-                self.metrics.log_missing_claim(&binding.name, claim);
-            }
+    fn request(&self, binding: &Arc<Binding>, head: RawHead) -> Result<(Request, Meter), String> {
+        let level = self.callers.feature_level();
+        let head = head.decode(binding, level)?;
+        let descriptor = template::descriptor(&binding.keys, &head, level)?;
+        self.callers.missing_keys.note(Some(&binding.name), &binding.keys, &descriptor);
+        let meter = Meter::new(binding, &head.headers, level)?;
+        let costs = meter.costs().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
+        Ok((Request::of(&binding.domain, Descriptor { costs, ..descriptor }), meter))
+    }
+
+    /// Reports a mistake in Envoy's filter. The request is refused if its bodies would break, or its tokens would not be counted.
+    fn check_settings(&self, settings: FilterSettings, meter: &Meter, has_slots: bool) -> Result<(), NotAdmitted> {
+        let Some(mistake) = settings.mistake(meter.has_call(), meter.passage.asks_for_identity || has_slots) else {
+            return Ok(());
+        };
+        self.metrics.count_mistake(mistake);
+        if mistake == FilterMistake::DuplexBody || (mistake == FilterMistake::BodyWithoutWaiting && meter.has_call()) {
+            return Err(refused(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Invalid, mistake.text().to_owned()).into());
         }
-        let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
-        Ok(Request::of(&binding.domain, Descriptor { costs, ..descriptor }))
+        Ok(())
     }
 
     async fn reserve(
@@ -158,9 +173,16 @@ impl ExternalProcessor {
     fn conclude(
         &self,
         decision: &Result<Verdict, Unavailable>,
-        reserved: Option<Reserved>,
+        binding: Option<&Arc<Binding>>,
+        reserved: Option<(Reserved, Meter)>,
     ) -> Result<Admitted, NotAdmitted> {
         let response = match decision {
+            Ok(verdict) if let Some(binding) = binding.filter(|_| !verdict.admitted) => {
+                let has_settled_cost = binding.costs.iter().any(BindingCost::is_settled);
+                let fit =
+                    if has_settled_cost { self.node.limiter().fit_without_reservations(verdict) } else { Vec::new() };
+                denied(verdict, binding, &fit)
+            }
             Ok(verdict) => decided(verdict, DENY_STATUS),
             Err(unavailable) => match unavailable.reason {
                 UnavailableReason::NotJoined | UnavailableReason::Removed => return Err(NotAdmitted::NoState),

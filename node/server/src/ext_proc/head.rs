@@ -7,9 +7,10 @@ use prost::Message as _;
 use prost_types::value::Kind;
 use prost_types::{Struct, Value};
 use quorate_api::http::policy_ref;
-use quorate_limits::PolicyName;
 use quorate_limits::binding::{Binding, KeySource};
+use quorate_limits::{Level, PolicyName};
 
+use super::filter_settings::FilterSettings;
 use crate::rls::messages::envoy::config::core::v3::{HeaderMap, HeaderValue, Metadata};
 use crate::template::{Claim, RequestHead};
 
@@ -24,10 +25,12 @@ pub(super) struct RawHead {
     metadata: Bytes,
     pub route_name: String,
     address: String,
+    pub settings: FilterSettings,
 }
 
 pub(super) struct DecodedHead {
-    headers: Headers,
+    pub headers: Headers,
+    level: Level,
     payloads: Struct,
     route: String,
     address: String,
@@ -35,15 +38,26 @@ pub(super) struct DecodedHead {
 
 /// The headers of a request or a response. Their names are in lower case.
 #[derive(Default)]
-pub(super) struct Headers(Vec<HeaderValue>);
+pub struct Headers(Vec<HeaderValue>);
 
 impl RawHead {
-    pub fn new(headers: Bytes, metadata: Bytes, attributes: &HashMap<String, Struct>) -> Self {
+    pub fn new(
+        headers: Bytes,
+        metadata: Bytes,
+        attributes: &HashMap<String, Struct>,
+        settings: FilterSettings,
+    ) -> Self {
         let attribute = |name| match attributes.values().find_map(|it| it.fields.get(name)?.kind.as_ref()) {
             Some(Kind::StringValue(text)) => text.clone(),
             _ => String::new(),
         };
-        Self { headers, metadata, route_name: attribute("xds.route_name"), address: attribute("source.address") }
+        Self {
+            headers,
+            metadata,
+            route_name: attribute("xds.route_name"),
+            address: attribute("source.address"),
+            settings,
+        }
     }
 
     /// The `HTTPRoute`, if the route has a name of Envoy Gateway: `httproute/NS/NAME/rule/…`.
@@ -53,7 +67,7 @@ impl RawHead {
     }
 
     /// Decodes what the keys of a binding need.
-    pub fn decode(self, binding: &Binding) -> Result<DecodedHead, String> {
+    pub fn decode(self, binding: &Binding, level: Level) -> Result<DecodedHead, String> {
         let headers = Headers::decode(self.headers.clone()).ok_or("the request's headers cannot be read")?;
         let mut payloads = Struct::default();
         if binding.keys.iter().any(|key| matches!(key.source, KeySource::Claim(_))) {
@@ -62,7 +76,7 @@ impl RawHead {
             payloads = metadata.filter_metadata.remove(JWT_NAMESPACE).unwrap_or_default();
         }
         let route = self.route().map_or(self.route_name, |route| policy_ref(&route));
-        Ok(DecodedHead { headers, payloads, route, address: self.address })
+        Ok(DecodedHead { headers, level, payloads, route, address: self.address })
     }
 }
 
@@ -91,6 +105,25 @@ impl Headers {
 
     pub fn number(&self, name: &str) -> Option<u64> {
         str::from_utf8(self.single(name)?).ok()?.parse().ok()
+    }
+
+    /// In lower case, and without parameters.
+    pub fn media_type(&self) -> String {
+        let content_type = self.single("content-type").unwrap_or_default();
+        let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default();
+        String::from_utf8_lossy(media_type.trim_ascii()).to_ascii_lowercase()
+    }
+
+    /// Whether the body is not compressed.
+    pub fn is_plain(&self) -> bool {
+        self.all("content-encoding").all(|coding| coding.eq_ignore_ascii_case(b"identity"))
+    }
+
+    #[cfg(any(test, feature = "testing"))]
+    pub fn of<'a>(lines: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        let line =
+            |(key, value): (&str, &str)| HeaderValue { key: key.into(), value: value.into(), ..HeaderValue::default() };
+        Self(lines.into_iter().map(line).collect())
     }
 }
 
@@ -121,28 +154,67 @@ impl RequestHead for DecodedHead {
     }
 
     fn claim(&self, name: &str) -> impl Iterator<Item = Claim<'_>> {
-        self.payloads.fields.values().filter_map(move |payload| match claim(payload, name)?.kind.as_ref()? {
-            Kind::NullValue(_) => None,
-            Kind::StringValue(text) => Some(Claim::Text(text.as_bytes())),
-            Kind::NumberValue(number) => Some(Claim::Number(*number)),
-            Kind::BoolValue(value) => Some(Claim::Bool(*value)),
-            Kind::StructValue(_) | Kind::ListValue(_) => Some(Claim::Structured),
+        self.payloads.fields.values().filter_map(move |payload| {
+            match claim(payload, name, self.level)?.kind.as_ref()? {
+                Kind::NullValue(_) => None,
+                Kind::StringValue(text) => Some(Claim::Text(text.as_bytes())),
+                Kind::NumberValue(number) => Some(Claim::Number(*number)),
+                Kind::BoolValue(value) => Some(Claim::Bool(*value)),
+                Kind::StructValue(_) | Kind::ListValue(_) => Some(Claim::Structured),
+            }
         })
     }
 }
 
-/// The claim with exactly this name, which can be a URL. Otherwise dots lead into objects, as in Envoy's `claim_to_headers`.
-fn claim<'a>(payload: &'a Value, name: &str) -> Option<&'a Value> {
+/// The claim with exactly this name, which can be a URL. Otherwise dots lead into objects, as in Envoy's `claim_to_headers`, or
+/// the name is a JSON pointer.
+fn claim<'a>(payload: &'a Value, name: &str, level: Level) -> Option<&'a Value> {
     let field = |value: &'a Value, name: &str| match &value.kind {
         Some(Kind::StructValue(object)) => object.fields.get(name),
         _ => None,
     };
-    field(payload, name).or_else(|| name.split('.').try_fold(payload, field))
+    let segment = |value: &'a Value, escaped: &str| match &value.kind {
+        Some(Kind::ListValue(list)) => {
+            list.values.get(escaped.parse().ok().filter(|at: &usize| at.to_string() == escaped)?)
+        }
+        _ => field(value, &escaped.replace("~1", "/").replace("~0", "~")),
+    };
+    let pointer = name.strip_prefix('/').filter(|_| level.reads_claim_pointers());
+    field(payload, name)
+        .or_else(|| name.split('.').try_fold(payload, field))
+        .or_else(|| pointer?.split('/').try_fold(payload, segment))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn name_that_is_no_claim_is_a_pointer_from_level_5() {
+        let value = |kind| Value { kind: Some(kind) };
+        let text = |text: &str| value(Kind::StringValue(text.to_owned()));
+        let object = |fields: Vec<(&str, Value)>| {
+            value(Kind::StructValue(Struct {
+                fields: fields.into_iter().map(|(key, it)| (key.to_owned(), it)).collect(),
+            }))
+        };
+        let list = value(Kind::ListValue(prost_types::ListValue { values: vec![text("first"), text("second")] }));
+        let payload = object(vec![
+            ("https://example.test/~claims", object(vec![("org_id", text("acme")), ("teams", list)])),
+            ("/a/b", text("own")),
+            ("a", object(vec![("b", text("nested"))])),
+        ]);
+        for (name, before, now) in [
+            ("/https:~1~1example.test~1~0claims/org_id", None, Some("acme")),
+            ("/https:~1~1example.test~1~0claims/teams/1", None, Some("second")),
+            ("/https:~1~1example.test~1~0claims/teams/01", None, None),
+            ("/a/b", Some("own"), Some("own")),
+            ("a.b", Some("nested"), Some("nested")),
+        ] {
+            let found = [4, 5].map(|level| claim(&payload, name, Level(level)).cloned());
+            assert_eq!(found, [before.map(text), now.map(text)], "{name}");
+        }
+    }
 
     #[test]
     fn only_names_of_envoy_gateway_are_routes() {
@@ -155,8 +227,8 @@ mod tests {
             ("httproute/shop/api/more/rule/0", None),
             ("", None),
         ] {
-            let head =
-                RawHead { route_name: route_name.to_owned(), ..RawHead::new(Bytes::new(), Bytes::new(), &[].into()) };
+            let empty = RawHead::new(Bytes::new(), Bytes::new(), &[].into(), FilterSettings::default());
+            let head = RawHead { route_name: route_name.to_owned(), ..empty };
             assert_eq!(head.route().as_ref().map(policy_ref).as_deref(), route, "{route_name}");
         }
     }

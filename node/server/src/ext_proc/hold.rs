@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::ExternalProcessor;
-use super::meter::Meter;
-use super::reserved::{Reserved, Settlement};
+use super::meter::{Meter, Settlement};
+use super::reserved::Reserved;
 use super::streams::StreamPlace;
 
 /// A reservation that a task renews. The task settles it and ends after [`finish`](Self::finish), or when this is dropped.
@@ -20,13 +20,20 @@ pub(super) struct Hold {
 }
 
 impl Hold {
-    pub fn start(processor: Arc<ExternalProcessor>, reserved: Reserved, place: Arc<StreamPlace>) -> Self {
-        let (has_slots, meter) = (reserved.has_slots, Meter::new(Arc::clone(&reserved.binding)));
+    pub fn start(
+        processor: Arc<ExternalProcessor>,
+        (reserved, meter): (Reserved, Meter),
+        place: Arc<StreamPlace>,
+    ) -> Self {
+        let has_slots = reserved.has_slots;
+        if meter.has_call() {
+            processor.metrics.expect_calls(&reserved.binding.name);
+        }
         let (end, ended) = oneshot::channel();
         let task = tokio::spawn(async move {
             let name = &reserved.binding.name;
             match reserved.keep(&processor.node, &processor.callers, ended).await {
-                Ok(outcome) => processor.metrics.count(name, outcome),
+                Ok(outcomes) => processor.metrics.count(name, outcomes),
                 Err(why) => processor.metrics.count_lost(name, &why),
             }
             drop(place);

@@ -2,93 +2,221 @@
 
 use std::sync::Arc;
 
-use quorate_limits::Costs;
 use quorate_limits::binding::{Binding, BindingCost, CostSource};
+use quorate_limits::{Costs, Level};
 
 use super::cost_reader::{CostReader, parse_cost};
 use super::head::Headers;
-use crate::metrics::CostOutcome;
+use super::model::{Counted, Ending, ModelCall, ModelRequest};
+use super::replies::{Passage, RequestBody, Wanted};
+use crate::metrics::{CostOutcome, Outcomes};
+
+const SWITCHING_PROTOCOLS: u64 = 101;
+const NO_CONTENT: u64 = 204;
+/// `OK`; and `CANCELLED` and `DEADLINE_EXCEEDED`, which a client can cause after it has got what it wants.
+const CHARGED_GRPC_STATUSES: [u64; 3] = [0, 1, 4];
 
 pub(super) struct Meter {
     binding: Arc<Binding>,
+    level: Level,
+    pub passage: Passage,
+    /// `None` if no cost is from `ModelUsage`, or the request can cost no tokens.
+    call: Option<Box<ModelCall>>,
+    response: Progress,
     /// One for each cost of the binding. Empty until the response has begun.
     in_headers: Vec<Option<u64>>,
     /// Reads the costs with a pointer, in their order. `None` if there are none, or the body cannot be read.
-    reader: Option<CostReader>,
-    /// Whether the status is 4xx or 5xx.
-    is_error: bool,
+    reader: Option<Box<CostReader>>,
+    /// Whether a cost that the response lacks is 0, as for an error.
+    is_free: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Awaited,
+    /// What it still needs.
+    Begun(Wanted),
+    Upgraded,
+}
+
+/// What is charged for a response, and why.
+#[derive(Default)]
+pub(super) struct Settlement {
+    pub costs: Costs,
+    pub outcomes: Outcomes,
 }
 
 impl Meter {
-    pub fn new(binding: Arc<Binding>) -> Self {
-        Self { binding, in_headers: Vec::new(), reader: None, is_error: false }
+    /// # Errors
+    /// The request cannot be metered.
+    pub fn new(binding: &Arc<Binding>, request: &Headers, level: Level) -> Result<Self, String> {
+        let (mut call, mut body) = (None, RequestBody::Skipped);
+        if let Some(options) = binding.model_usage()
+            && let Some(request) = ModelRequest::of(request)
+        {
+            request.refusal(options).map_or(Ok(()), Err)?;
+            body = match () {
+                () if request.may_be_changed(options) => RequestBody::Edited,
+                () if request.is_upgrade() => RequestBody::Skipped,
+                () => RequestBody::Read,
+            };
+            call = Some(Box::new(ModelCall::new(request)));
+        }
+        let passage = Passage { asks_for_identity: call.is_some() || pointers(binding).next().is_some(), body };
+        let is_free = !binding.costs.is_empty()
+            && level.frees_empty_responses()
+            && matches!(request.single(":method"), Some(b"HEAD" | b"OPTIONS"));
+        let (binding, response) = (Arc::clone(binding), Progress::Awaited);
+        Ok(Self { binding, level, passage, call, response, in_headers: Vec::new(), reader: None, is_free })
     }
 
-    pub fn read_headers(&mut self, headers: &Headers) {
-        let in_header = |cost: &BindingCost| match &cost.source {
-            CostSource::ResponseHeader(name) => headers.single(name).and_then(parse_cost),
-            CostSource::ResponseJson(_) => None,
-        };
-        self.in_headers = self.binding.costs.iter().map(in_header).collect();
-        self.is_error = headers.number(":status").is_some_and(|status| status >= 400);
-        let is_plain = headers.all("content-encoding").all(|coding| coding.eq_ignore_ascii_case(b"identity"));
-        if is_plain && reads_body(&self.binding) {
-            let content_type = headers.single("content-type").unwrap_or_default();
-            self.reader = Some(CostReader::new(pointers(&self.binding), content_type));
+    /// The costs that this request has.
+    pub fn costs(&self) -> impl Iterator<Item = &BindingCost> {
+        self.binding
+            .costs
+            .iter()
+            .filter(|cost| self.call.is_some() || !matches!(cost.source, CostSource::ModelUsage(_)))
+    }
+
+    pub fn has_call(&self) -> bool {
+        self.call.is_some()
+    }
+
+    pub fn feed_request(&mut self, data: &[u8]) {
+        if let Some(call) = &mut self.call {
+            call.feed_request(data);
         }
     }
 
-    pub fn needs_body(&self) -> bool {
-        self.reader.is_some()
+    /// Why the request that has arrived so far cannot be metered.
+    pub fn refusal(&self) -> Option<String> {
+        self.call.as_ref()?.refusal(self.binding.model_usage()?)
+    }
+
+    /// The node stops the request before the backend has all of it.
+    pub fn refuse(&mut self) {
+        self.is_free |= self.response == Progress::Awaited;
+    }
+
+    /// Returns what it needs of the rest of the response, or `None` if the connection is upgraded.
+    pub fn read_headers(&mut self, headers: &Headers, is_last: bool) -> Option<Wanted> {
+        let status = headers.number(":status");
+        if status == Some(SWITCHING_PROTOCOLS) {
+            self.response = Progress::Upgraded;
+            return None;
+        }
+        let is_empty = |status| self.level.frees_empty_responses() && (status == NO_CONTENT || status >= 300);
+        self.is_free |= status.is_some_and(|status| status >= 400 || is_empty(status));
+        self.in_headers = vec![None; self.binding.costs.len()];
+        self.read_fields(headers);
+        if let Some(call) = &mut self.call {
+            call.read_headers(headers, self.level);
+        }
+        let wanted =
+            if is_last || self.binding.costs.is_empty() { Wanted::Nothing } else { self.prepare_for_body(headers) };
+        self.response = Progress::Begun(wanted);
+        Some(wanted)
+    }
+
+    fn prepare_for_body(&mut self, headers: &Headers) -> Wanted {
+        let media_type = headers.media_type();
+        if headers.is_plain() && pointers(&self.binding).next().is_some() {
+            self.reader = Some(Box::new(CostReader::new(pointers(&self.binding), &media_type, self.level)));
+        }
+        let is_grpc = media_type.split('+').next() == Some("application/grpc");
+        let mut costs = self.binding.costs.iter().zip(&self.in_headers);
+        let lacks_header =
+            costs.any(|(cost, read)| matches!(cost.source, CostSource::ResponseHeader(_)) && read.is_none());
+        match () {
+            () if self.reader.is_some() || (self.call.is_some() && headers.is_plain()) => Wanted::Body,
+            () if is_grpc && lacks_header && self.level.reads_costs_in_all_streams() => Wanted::End,
+            () => Wanted::Nothing,
+        }
+    }
+
+    pub fn read_trailers(&mut self, trailers: &Headers) {
+        if self.level.reads_costs_in_all_streams() {
+            self.read_fields(trailers);
+        }
+    }
+
+    fn read_fields(&mut self, fields: &Headers) {
+        for (cost, read) in self.binding.costs.iter().zip(&mut self.in_headers) {
+            if let CostSource::ResponseHeader(name) = &cost.source {
+                *read = read.or_else(|| fields.single(name).and_then(parse_cost));
+            }
+        }
+        let is_error = fields.number("grpc-status").is_some_and(|status| !CHARGED_GRPC_STATUSES.contains(&status));
+        self.is_free |= is_error && self.level.frees_empty_responses();
+    }
+
+    pub fn feed_response(&mut self, data: &[u8]) {
+        if self.response != Progress::Begun(Wanted::Body) {
+            return;
+        }
+        if let Some(reader) = &mut self.reader {
+            reader.feed(data);
+        }
+        if let Some(call) = &mut self.call {
+            call.feed_response(data);
+        }
     }
 
     /// Whether the body has said that it is complete.
     pub fn is_done(&self) -> bool {
-        self.reader.as_ref().is_some_and(CostReader::is_done)
+        self.response == Progress::Begun(Wanted::Body)
+            && self.reader.as_ref().is_none_or(|reader| reader.is_done())
+            && self.call.as_ref().is_none_or(|call| call.is_done())
     }
 
-    pub fn feed(&mut self, data: &[u8]) {
-        if let Some(reader) = &mut self.reader {
-            reader.feed(data);
-        }
-    }
-
-    /// What is charged, and why: the worst reason among the costs, if there are any.
-    pub fn finish(self, is_complete: bool) -> (Costs, Option<CostOutcome>) {
-        let has_begun = !self.in_headers.is_empty();
-        let is_cut_off = !is_complete && self.reader.is_some();
-        let (mut in_headers, mut in_body) =
-            (self.in_headers.into_iter(), self.reader.map(CostReader::finish).unwrap_or_default().into_iter());
+    pub fn finish(mut self, is_complete: bool) -> Settlement {
+        let is_complete = match self.response {
+            Progress::Begun(wanted) => is_complete || wanted == Wanted::Nothing,
+            Progress::Awaited | Progress::Upgraded => false,
+        };
+        let has_call = self.call.is_some();
+        // The node sees nothing of an upgraded connection, and so charges what was reserved.
+        let call = self.call.take().filter(|_| self.response != Progress::Upgraded);
+        let counted = call.map(|call| call.finish(Ending { is_complete, is_free: self.is_free }));
+        let mut in_body = self.reader.take().map(|reader| reader.finish()).unwrap_or_default().into_iter();
         let mut worst = None;
-        let costs = self.binding.costs.iter().map(|cost| {
-            let (in_header, is_in_body) = (in_headers.next().flatten(), pointer(cost).is_some());
-            let (charged, outcome) = match if is_in_body { in_body.next().flatten() } else { in_header } {
-                // A client must not gain by leaving after the event with its cost.
-                seen if !has_begun || (is_in_body && is_cut_off) => {
-                    (cost.reserve.max(seen.unwrap_or(0)), CostOutcome::Interrupted)
+        let costs = self.binding.costs.iter().enumerate().filter_map(|(at, cost)| {
+            let (charged, outcome) = match (&cost.source, &counted) {
+                (CostSource::Constant, _) => return Some((cost.unit.as_str(), cost.reserve)),
+                (CostSource::ModelUsage(usage), Some(counted)) => {
+                    (counted.cost(usage, cost.reserve), counted.outcome())
                 }
-                Some(read) => (read, CostOutcome::Read),
-                None if self.is_error => (0, CostOutcome::Refunded),
-                None => (cost.reserve, CostOutcome::Unreadable),
+                (CostSource::ModelUsage(_), None) if has_call => (cost.reserve, CostOutcome::Interrupted),
+                (CostSource::ModelUsage(_), None) => return None,
+                (CostSource::ResponseJson(_), _) => self.charge(cost, in_body.next().flatten(), is_complete),
+                (CostSource::ResponseHeader(_), _) => {
+                    let read = self.in_headers.get(at).copied().flatten();
+                    let has_all_fields = matches!(self.response, Progress::Begun(Wanted::Body));
+                    self.charge(cost, read, is_complete || read.is_some() || has_all_fields)
+                }
             };
             worst = worst.max(Some(outcome));
-            (cost.unit.as_str(), charged)
+            Some((cost.unit.as_str(), charged))
         });
-        (costs.collect(), worst)
+        let costs = costs.collect();
+        Settlement { costs, outcomes: Outcomes { worst, of_call: counted.as_ref().map(Counted::outcome) } }
     }
-}
 
-pub(super) fn reads_body(binding: &Binding) -> bool {
-    pointers(binding).next().is_some()
+    /// For a cost with a pointer or a header. `is_complete` says whether all has arrived that could have it.
+    fn charge(&self, cost: &BindingCost, read: Option<u64>, is_complete: bool) -> (u64, CostOutcome) {
+        match read {
+            None if self.is_free && (is_complete || self.level.frees_empty_responses()) => (0, CostOutcome::Refunded),
+            // A client must not gain by leaving after the event with its cost.
+            _ if !is_complete => (cost.reserve.max(read.unwrap_or(0)), CostOutcome::Interrupted),
+            Some(read) => (read, CostOutcome::Read),
+            None => (cost.reserve, CostOutcome::Unreadable),
+        }
+    }
 }
 
 fn pointers(binding: &Binding) -> impl Iterator<Item = &str> {
-    binding.costs.iter().filter_map(pointer)
-}
-
-fn pointer(cost: &BindingCost) -> Option<&str> {
-    match &cost.source {
-        CostSource::ResponseJson(pointer) => Some(pointer),
-        CostSource::ResponseHeader(_) => None,
-    }
+    binding.costs.iter().filter_map(|cost| match &cost.source {
+        CostSource::ResponseJson(pointer) => Some(pointer.as_str()),
+        _ => None,
+    })
 }

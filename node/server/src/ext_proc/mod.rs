@@ -1,8 +1,8 @@
 //! Envoy's external processing service, `envoy.service.ext_proc.v3`. Envoy opens one stream for each HTTP request.
 //!
-//! `received` reads Envoy's messages, and `replies` renders ours. `conversation` follows one stream: `admission` decides
-//! the request from its `head`, `hold` and `reserved` keep its reservation in force, and `meter` finds its costs in the response, with
-//! `cost_reader` for bodies. `streams` bounds how many are open.
+//! `received` reads Envoy's messages, and `replies` renders ours. `conversation` follows one stream: `admission` decides the request
+//! from its `head`, and `exchange` answers what comes after that. `hold` and `reserved` keep its reservation in force. `meter` finds
+//! its costs, with `cost_reader` for bodies and `model` for tokens. `streams` bounds how many are open.
 //!
 //! Envoy lets a request pass if its stream ends without a reply, and with `failure_mode_allow` after any error. So every
 //! refusal is an immediate response. Only a node without state returns an error, on which Envoy tries another node.
@@ -23,6 +23,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tonic::Status;
 
 use self::conversation::Conversation;
+use self::editor::EDITED_BYTES_MAX;
 use self::received::{BUFFERED_BYTES_MAX, Messages};
 use self::streams::{STREAMS_MAX, Streams};
 use crate::access::{Access, Denied, Origin, Sender};
@@ -32,16 +33,21 @@ use crate::metrics::{ExtProcMetrics, Metrics, Uncounted};
 mod admission;
 mod conversation;
 mod cost_reader;
+mod denial;
+mod editor;
+mod exchange;
+mod filter_settings;
 mod head;
 mod hold;
 mod meter;
+mod model;
 mod received;
 mod replies;
 mod reserved;
 mod streams;
 
 #[cfg(feature = "testing")]
-pub use cost_reader::fuzz::read_costs;
+pub use {cost_reader::fuzz::read_costs, model::fuzz::read_model_call};
 
 const PROCESS: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 /// The gRPC metadata that names a binding. It comes from Envoy's configuration; a client's headers are in the messages.
@@ -61,6 +67,8 @@ pub struct ExternalProcessor {
     streams: Arc<Streams>,
     /// A permit for each byte of the messages that are kept in memory.
     buffered: Arc<Semaphore>,
+    /// The same for chunks that may be changed.
+    edited: Arc<Semaphore>,
 }
 
 /// What the gateway has sent when it opened a stream.
@@ -87,6 +95,7 @@ impl ExternalProcessor {
             streams: Streams::new(STREAMS_MAX, own.streams.clone()),
             metrics: own,
             buffered: Arc::new(Semaphore::new(BUFFERED_BYTES_MAX)),
+            edited: Arc::new(Semaphore::new(EDITED_BYTES_MAX)),
         }))
     }
 
@@ -156,6 +165,6 @@ impl ExternalProcessor {
 
     async fn refuse_unread(&self, reason: Uncounted, why: String, request: Request<Incoming>) -> Response<Body> {
         tokio::spawn(Messages::new(request.into_body(), Arc::clone(&self.buffered)).discard());
-        replies::response(replies::immediate(self.refusal(reason, why)).await, None)
+        replies::response(denial::reply(self.refusal(reason, why)).await, None)
     }
 }

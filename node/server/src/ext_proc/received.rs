@@ -1,6 +1,6 @@
 //! Reads Envoy's messages from a stream, in bounded memory.
 //!
-//! A chunk of a response can have megabytes. tonic would collect it, and keep a buffer of that size for as long as the stream
+//! A chunk of a body can have megabytes. tonic would collect it, and keep a buffer of that size for as long as the stream
 //! is open. Here its data is passed on as it arrives.
 
 use std::sync::Arc;
@@ -14,16 +14,17 @@ use prost::encoding::decode_varint;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use super::filter_settings::FilterSettings;
 use super::head::RawHead;
 use crate::rls::messages::envoy::service::ext_proc::v3::processing_request::Request as Part;
 use crate::rls::messages::envoy::service::ext_proc::v3::{HttpBody, ProcessingRequest};
 
-/// The maximum size of a message, except for a chunk of a response. By default Envoy accepts 60 KiB of headers.
+/// The maximum size of a message, except for a chunk of a body. By default Envoy accepts 60 KiB of headers.
 pub(super) const MESSAGE_BYTES_MAX: usize = 256 << 10;
 /// The maximum size of all messages that a node keeps in memory.
 pub(super) const BUFFERED_BYTES_MAX: usize = 32 << 20;
 /// Smaller messages do not count, so that large ones cannot keep them out.
-const FREE_BYTES: usize = 4 << 10;
+pub(super) const FREE_BYTES: usize = 4 << 10;
 /// How long the first message of a stream may take, and the rest of any message that takes memory.
 pub(super) const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long Envoy may take to close its side of a stream that has ended.
@@ -35,6 +36,7 @@ const PREFIX_BYTES: usize = 5;
 const CHUNK_START_BYTES_MAX: usize = 12;
 /// The first byte of a message says what it is, because Envoy writes fields in the order of their numbers.
 const RESPONSE_HEADERS_KEY: u8 = 3 << 3 | 2;
+const REQUEST_BODY_KEY: u8 = 4 << 3 | 2;
 const RESPONSE_BODY_KEY: u8 = 5 << 3 | 2;
 const RESPONSE_TRAILERS_KEY: u8 = 7 << 3 | 2;
 const DATA_KEY: u8 = 1 << 3 | 2;
@@ -42,7 +44,9 @@ const DATA_KEY: u8 = 1 << 3 | 2;
 pub(super) enum Received {
     /// With the memory that it takes.
     RequestHeaders(RawHead, Option<OwnedSemaphorePermit>),
-    RequestChunk,
+    RequestChunk {
+        is_last: bool,
+    },
     RequestTrailers,
     /// `headers` is an encoded `HeaderMap`. It is empty if the message could not be read.
     ResponseHeaders {
@@ -53,8 +57,33 @@ pub(super) enum Received {
         bytes: usize,
         is_last: bool,
     },
-    ResponseTrailers,
+    /// Like `headers`.
+    ResponseTrailers(Bytes),
     Unreadable(Unreadable),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    Request,
+    Response,
+}
+
+/// A part of a chunk, as it arrives.
+#[derive(Clone, Copy)]
+pub(super) struct Piece<'a> {
+    pub side: Side,
+    pub data: &'a [u8],
+    /// The size of the whole chunk.
+    pub chunk_bytes: usize,
+}
+
+impl Side {
+    fn chunk(self, bytes: usize, is_last: bool) -> Received {
+        match self {
+            Self::Request => Received::RequestChunk { is_last },
+            Self::Response => Received::ResponseChunk { bytes, is_last },
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,9 +105,9 @@ impl<B: Body<Data = Bytes> + Unpin> Messages<B> {
         Self { body, rest: Bytes::new(), buffered }
     }
 
-    /// The next message; `None` if the stream has ended. `on_data` gets the data of a response's chunk, in pieces. If this is
+    /// The next message; `None` if the stream has ended. `on_data` gets the data of a chunk, in pieces. If this is
     /// cancelled, no further message can be read.
-    pub async fn next(&mut self, mut on_data: impl FnMut(&[u8])) -> Option<Received> {
+    pub async fn next(&mut self, mut on_data: impl FnMut(Piece<'_>)) -> Option<Received> {
         let mut prefix = self.take(PREFIX_BYTES).await?;
         let (is_compressed, length) = (prefix.get_u8() != 0, usize::try_from(prefix.get_u32()).ok()?);
         if is_compressed {
@@ -97,9 +126,14 @@ impl<B: Body<Data = Bytes> + Unpin> Messages<B> {
         Some(read.unwrap_or_else(|unreadable| match key {
             Some(RESPONSE_HEADERS_KEY) => Received::ResponseHeaders { headers: Bytes::new(), is_last: false },
             Some(RESPONSE_BODY_KEY) => Received::ResponseChunk { bytes: 0, is_last: false },
-            Some(RESPONSE_TRAILERS_KEY) => Received::ResponseTrailers,
+            Some(RESPONSE_TRAILERS_KEY) => Received::ResponseTrailers(Bytes::new()),
             _ => Received::Unreadable(unreadable),
         }))
+    }
+
+    /// Returns when the next message begins, or the stream has ended. It can be cancelled.
+    pub async fn arrival(&mut self) {
+        self.peek(1).await;
     }
 
     /// Reads until Envoy has closed its side. Frames for a stream that was dropped count as errors, and h2 closes a connection
@@ -119,12 +153,12 @@ impl<B: Body<Data = Bytes> + Unpin> Messages<B> {
         }
     }
 
-    async fn pass_chunk(&mut self, layout: &ChunkLayout, on_data: impl FnMut(&[u8])) -> Option<Received> {
+    async fn pass_chunk(&mut self, layout: &ChunkLayout, mut on_data: impl FnMut(Piece<'_>)) -> Option<Received> {
         self.pass(layout.start, |_| {}).await?;
-        self.pass(layout.data, on_data).await?;
+        self.pass(layout.data, |data| on_data(Piece { side: layout.side, data, chunk_bytes: layout.data })).await?;
         let is_last = HttpBody::decode(self.take(layout.flags).await?).is_ok_and(|flags| flags.end_of_stream);
         self.pass(layout.metadata, |_| {}).await?;
-        Some(Received::ResponseChunk { bytes: layout.data, is_last })
+        Some(layout.side.chunk(layout.data, is_last))
     }
 
     async fn frame(&mut self) -> Option<Bytes> {
@@ -166,8 +200,9 @@ impl<B: Body<Data = Bytes> + Unpin> Messages<B> {
     }
 }
 
-/// The lengths of the consecutive parts of a message with a chunk of a response.
+/// The lengths of the consecutive parts of a message with a chunk.
 struct ChunkLayout {
+    side: Side,
     start: usize,
     data: usize,
     /// The other fields of `HttpBody`.
@@ -179,36 +214,43 @@ struct ChunkLayout {
 impl ChunkLayout {
     /// `None` unless the message of this length begins with the data of a chunk.
     fn of(start: &[u8], length: usize) -> Option<Self> {
-        let mut rest = start.strip_prefix(&[RESPONSE_BODY_KEY])?;
+        let (side, mut rest) = match start.split_first()? {
+            (&REQUEST_BODY_KEY, rest) => (Side::Request, rest),
+            (&RESPONSE_BODY_KEY, rest) => (Side::Response, rest),
+            _ => return None,
+        };
         let body = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
         let body_end = body.checked_add(start.len() - rest.len())?;
         rest = rest.strip_prefix(&[DATA_KEY])?;
         let data = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
         let start = start.len() - rest.len();
         let flags = body_end.checked_sub(start)?.checked_sub(data).filter(|flags| *flags <= FREE_BYTES)?;
-        Some(Self { start, data, flags, metadata: length.checked_sub(body_end)? })
+        Some(Self { side, start, data, flags, metadata: length.checked_sub(body_end)? })
     }
 }
 
 fn decode(
     message: Bytes,
     memory: Option<OwnedSemaphorePermit>,
-    mut on_data: impl FnMut(&[u8]),
+    mut on_data: impl FnMut(Piece<'_>),
 ) -> Result<Received, Unreadable> {
-    let ProcessingRequest { request, metadata_context, attributes } =
+    let ProcessingRequest { request, metadata_context, attributes, observability_mode, protocol_config } =
         ProcessingRequest::decode(message).map_err(|_| Unreadable::Invalid)?;
+    let mut chunk = |side: Side, HttpBody { body, end_of_stream }: HttpBody| {
+        on_data(Piece { side, data: &body, chunk_bytes: body.len() });
+        side.chunk(body.len(), end_of_stream)
+    };
     Ok(match request.ok_or(Unreadable::Invalid)? {
         Part::RequestHeaders(it) => {
-            Received::RequestHeaders(RawHead::new(it.headers, metadata_context, &attributes), memory)
+            let settings =
+                FilterSettings { is_observing: observability_mode, protocol: protocol_config.unwrap_or_default() };
+            Received::RequestHeaders(RawHead::new(it.headers, metadata_context, &attributes, settings), memory)
         }
-        Part::RequestBody(_) => Received::RequestChunk,
+        Part::RequestBody(it) => chunk(Side::Request, it),
         Part::RequestTrailers(_) => Received::RequestTrailers,
         Part::ResponseHeaders(it) => Received::ResponseHeaders { headers: it.headers, is_last: it.end_of_stream },
-        Part::ResponseBody(it) => {
-            on_data(&it.body);
-            Received::ResponseChunk { bytes: it.body.len(), is_last: it.end_of_stream }
-        }
-        Part::ResponseTrailers(_) => Received::ResponseTrailers,
+        Part::ResponseBody(it) => chunk(Side::Response, it),
+        Part::ResponseTrailers(it) => Received::ResponseTrailers(it.trailers),
     })
 }
 
@@ -237,7 +279,7 @@ mod tests {
         let buffered = Arc::new(Semaphore::new(buffered_bytes_max));
         let mut messages = Messages::new(StreamBody::new(futures::stream::iter(frames)), buffered);
         let (mut all, mut data) = (Vec::new(), Vec::new());
-        while let Some(received) = messages.next(|piece| data.extend_from_slice(piece)).await {
+        while let Some(received) = messages.next(|piece| data.extend_from_slice(piece.data)).await {
             all.push(match received {
                 Received::RequestHeaders(..) => "request".to_owned(),
                 Received::ResponseHeaders { headers, .. } => format!("response {}", headers.len()),

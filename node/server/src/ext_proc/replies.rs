@@ -4,27 +4,31 @@ use std::convert::Infallible;
 use std::task::Poll;
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::header::{ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::response::Parts;
 use axum::http::{HeaderMap, Response};
 use axum::response::IntoResponse as _;
 use bytes::{BufMut as _, Bytes};
 use futures::{StreamExt as _, stream};
-use http_body_util::{BodyExt as _, StreamBody};
+use http_body_util::StreamBody;
 use hyper::body::Frame;
 use prost::Message;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::Receiver;
-use tonic::Status;
+use tonic::{Code, Status};
 
+use super::received::Side;
 use crate::rls::messages::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use crate::rls::messages::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
 use crate::rls::messages::envoy::extensions::filters::http::ext_proc::v3::ProcessingMode;
 use crate::rls::messages::envoy::extensions::filters::http::ext_proc::v3::processing_mode::{
     BodySendMode, HeaderSendMode,
 };
+use crate::rls::messages::envoy::service::ext_proc::v3::body_mutation::Mutation;
 use crate::rls::messages::envoy::service::ext_proc::v3::processing_response::Response as Reply;
 use crate::rls::messages::envoy::service::ext_proc::v3::{
-    BodyResponse, CommonResponse, HeaderMutation, HeadersResponse, ImmediateResponse, ProcessingResponse,
-    TrailersResponse,
+    BodyMutation, BodyResponse, CommonResponse, GrpcStatus, HeaderMutation, HeadersResponse, ImmediateResponse,
+    ProcessingResponse, TrailersResponse,
 };
 use crate::rls::messages::envoy::r#type::v3::HttpStatus;
 
@@ -37,6 +41,35 @@ pub(super) enum Wanted {
     Body,
 }
 
+/// What the node does with a request that passes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Passage {
+    /// A compressed response has no readable cost.
+    pub asks_for_identity: bool,
+    pub body: RequestBody,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum RequestBody {
+    #[default]
+    Skipped,
+    Read,
+    /// Its length may change.
+    Edited,
+}
+
+/// A reply whose data counts as memory until Envoy has got it.
+struct Counted {
+    frame: Bytes,
+    _memory: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.frame
+    }
+}
+
 /// The gRPC response with these replies. It ends with the status OK when their sender is dropped.
 pub(super) fn response(first: Bytes, mut later: Option<Receiver<Bytes>>) -> Response<Body> {
     let later = stream::poll_fn(move |cx| later.as_mut().map_or(Poll::Ready(None), |later| later.poll_recv(cx)));
@@ -47,49 +80,59 @@ pub(super) fn response(first: Bytes, mut later: Option<Receiver<Bytes>>) -> Resp
 }
 
 /// Has Envoy send this response instead of forwarding the request.
-pub(super) async fn immediate(response: Response<Body>) -> Bytes {
-    let (head, body) = response.into_parts();
+pub(super) fn immediate(head: &Parts, body: Bytes, grpc_status: Option<Code>) -> Bytes {
     let immediate = ImmediateResponse {
         status: Some(HttpStatus { code: head.status.as_u16().into() }),
         headers: Some(set(&head.headers)),
-        body: body.collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default(),
+        body,
+        grpc_status: grpc_status.map(|code| GrpcStatus { status: code as u32 }),
         details: "quorate".to_owned(),
     };
     reply(Reply::ImmediateResponse(immediate), None)
 }
 
-/// Lets a request pass. A compressed response has no readable cost, so for `reads_body` the request asks for none.
-pub(super) fn request_headers(reads_body: bool) -> Bytes {
-    let remove_headers = reads_body.then(|| "accept-encoding".to_owned()).into_iter().collect();
-    let mutation = HeaderMutation { remove_headers, ..HeaderMutation::default() };
-    reply(Reply::RequestHeaders(changed(mutation)), Some(Wanted::Nothing))
+/// Lets a request pass.
+pub(super) fn request_headers(Passage { asks_for_identity, body }: Passage) -> Bytes {
+    let identity = asks_for_identity.then(|| (ACCEPT_ENCODING, axum::http::HeaderValue::from_static("identity")));
+    let mutation = changed(&identity.into_iter().collect(), body == RequestBody::Edited);
+    reply(Reply::RequestHeaders(mutation), Some((body, Wanted::Nothing)))
 }
 
-/// Repeats no mode, because the reply to the request has already turned the rest off.
-pub(super) fn response_headers(added: &HeaderMap, wanted: Wanted) -> Bytes {
-    reply(Reply::ResponseHeaders(changed(set(added))), Some(wanted).filter(|wanted| *wanted != Wanted::Nothing))
+/// Each mode replaces the whole earlier one, so it repeats that for the `request`, which may still be arriving.
+pub(super) fn response_headers(added: &HeaderMap, is_edited: bool, request: RequestBody, wanted: Wanted) -> Bytes {
+    reply(Reply::ResponseHeaders(changed(added, is_edited)), (wanted != Wanted::Nothing).then_some((request, wanted)))
 }
 
-pub(super) fn request_chunk() -> Bytes {
-    reply(Reply::RequestBody(BodyResponse {}), None)
+/// Lets a chunk pass unchanged.
+pub(super) fn chunk(side: Side) -> Bytes {
+    chunk_reply(side, None)
 }
 
-pub(super) fn request_trailers() -> Bytes {
-    reply(Reply::RequestTrailers(TrailersResponse {}), None)
+pub(super) fn changed_chunk(side: Side, data: Vec<u8>, memory: Option<OwnedSemaphorePermit>) -> Bytes {
+    let body_mutation = Some(BodyMutation { mutation: Some(Mutation::Body(data.into())) });
+    let frame = chunk_reply(side, Some(CommonResponse { header_mutation: None, body_mutation }));
+    Bytes::from_owner(Counted { frame, _memory: memory })
 }
 
-pub(super) fn response_chunk() -> Bytes {
-    reply(Reply::ResponseBody(BodyResponse {}), None)
+fn chunk_reply(side: Side, response: Option<CommonResponse>) -> Bytes {
+    let of_side = if side == Side::Request { Reply::RequestBody } else { Reply::ResponseBody };
+    reply(of_side(BodyResponse { response }), None)
 }
 
-pub(super) fn response_trailers() -> Bytes {
-    reply(Reply::ResponseTrailers(TrailersResponse {}), None)
+pub(super) fn trailers(side: Side) -> Bytes {
+    let of_side = if side == Side::Request { Reply::RequestTrailers } else { Reply::ResponseTrailers };
+    reply(of_side(TrailersResponse {}), None)
 }
 
-/// Envoy would process an empty mutation too.
-fn changed(mutation: HeaderMutation) -> HeadersResponse {
+/// Envoy keeps the length of a body that the node has asked for, even if that changes.
+fn changed(added: &HeaderMap, is_edited: bool) -> HeadersResponse {
+    let remove_headers = is_edited.then(|| CONTENT_LENGTH.to_string()).into_iter().collect();
+    let mutation = HeaderMutation { remove_headers, ..set(added) };
+    // Envoy would process an empty mutation too.
     let is_empty = mutation.set_headers.is_empty() && mutation.remove_headers.is_empty();
-    HeadersResponse { response: (!is_empty).then_some(CommonResponse { header_mutation: Some(mutation) }) }
+    HeadersResponse {
+        response: (!is_empty).then_some(CommonResponse { header_mutation: Some(mutation), body_mutation: None }),
+    }
 }
 
 fn set(headers: &HeaderMap) -> HeaderMutation {
@@ -103,10 +146,11 @@ fn set(headers: &HeaderMap) -> HeaderMutation {
     HeaderMutation { set_headers: set_headers.collect(), ..HeaderMutation::default() }
 }
 
-fn reply(reply: Reply, wanted: Option<Wanted>) -> Bytes {
-    let mode_override = wanted.map(|wanted| ProcessingMode {
+fn reply(reply: Reply, mode: Option<(RequestBody, Wanted)>) -> Bytes {
+    let mode_override = mode.map(|(request, wanted)| ProcessingMode {
         response_header_mode: HeaderSendMode::Send.into(),
-        request_body_mode: BodySendMode::None.into(),
+        request_body_mode: if request == RequestBody::Skipped { BodySendMode::None } else { BodySendMode::Streamed }
+            .into(),
         request_trailer_mode: HeaderSendMode::Skip.into(),
         response_body_mode: if wanted == Wanted::Body { BodySendMode::Streamed } else { BodySendMode::None }.into(),
         response_trailer_mode: if wanted == Wanted::Nothing { HeaderSendMode::Skip } else { HeaderSendMode::Send }

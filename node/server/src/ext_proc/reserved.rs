@@ -11,9 +11,10 @@ use quorate_node_replica::node::Node;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use super::meter::Settlement;
 use crate::caller::Caller;
 use crate::http::DECISION_DEADLINE;
-use crate::metrics::CostOutcome;
+use crate::metrics::Outcomes;
 
 /// The longest time of a reservation. So long do the slots of a node that has died stay taken.
 pub(super) const TTL_MAX: Duration = Duration::from_secs(30);
@@ -22,8 +23,6 @@ const RENEWALS: u32 = 3;
 /// How long a settlement is repeated. The cluster forgets a reservation a minute after its end.
 const SETTLING_TIME_MAX: Duration = TTL_MAX.saturating_add(Duration::from_mins(1));
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-pub(super) type Settlement = (Costs, Option<CostOutcome>);
 
 pub(super) struct Reserved {
     pub id: ReservationId,
@@ -49,14 +48,14 @@ impl Reserved {
         node: &Node<Tokio>,
         callers: &Caller,
         mut ended: oneshot::Receiver<Settlement>,
-    ) -> Result<Option<CostOutcome>, String> {
+    ) -> Result<Outcomes, String> {
         let mut id = self.id;
         loop {
             tokio::select! {
                 biased;
                 settlement = &mut ended => {
-                    let (costs, outcome) = settlement.unwrap_or_default();
-                    return Box::pin(settle(node, id, costs)).await.map(|()| outcome);
+                    let Settlement { costs, outcomes } = settlement.unwrap_or_default();
+                    return Box::pin(self.settle(node, id, costs)).await.map(|()| outcomes);
                 }
                 () = self.renew_until_expired(node, id) => {}
             }
@@ -64,8 +63,8 @@ impl Reserved {
             let Some(next) = Box::pin(self.replace(node, id)).await? else { break };
             id = next;
         }
-        let (costs, outcome) = ended.await.unwrap_or_default();
-        Box::pin(self.report(node, callers, id, costs)).await.map(|()| outcome)
+        let Settlement { costs, outcomes } = ended.await.unwrap_or_default();
+        Box::pin(self.report(node, callers, id, self.without_constants(&costs))).await.map(|()| outcomes)
     }
 
     /// A reservation expires if the cluster is unavailable for most of its time.
@@ -83,10 +82,29 @@ impl Reserved {
         }
     }
 
-    /// Settles an expired reservation without costs, and reserves again. `None` if others have taken the quota meanwhile.
+    /// Constant costs stay with the first reservation, like the hit.
+    fn is_constant(&self, unit: &str) -> bool {
+        self.binding.costs.iter().any(|cost| cost.unit == unit && !cost.is_settled())
+    }
+
+    fn without_constants(&self, costs: &Costs) -> Costs {
+        costs.iter().filter(|(unit, _)| !self.is_constant(unit)).collect()
+    }
+
+    /// Settles a reservation with the costs that belong to it.
+    async fn settle(&self, node: &Node<Tokio>, id: ReservationId, costs: Costs) -> Result<(), String> {
+        settle(node, id, if id == self.id { costs } else { self.without_constants(&costs) }).await
+    }
+
+    /// Settles an expired reservation without the response's costs, and reserves again. `None` if others have taken the quota meanwhile.
     async fn replace(&self, node: &Node<Tokio>, expired: ReservationId) -> Result<Option<ReservationId>, String> {
-        settle(node, expired, self.binding.costs.iter().map(|cost| (cost.unit.as_str(), 0)).collect()).await?;
-        let request = Request { hits: 0, ..self.request.clone() };
+        let reserves = self.request.descriptors.iter().flat_map(|descriptor| descriptor.costs.iter());
+        let kept = reserves.map(|(unit, amount)| (unit, if self.is_constant(unit) { amount } else { 0 })).collect();
+        self.settle(node, expired, kept).await?;
+        let mut request = Request { hits: 0, ..self.request.clone() };
+        for descriptor in &mut request.descriptors {
+            descriptor.costs = self.without_constants(&descriptor.costs);
+        }
         let key = Some(self.key(node, "reserve", expired));
         let options = AttemptOptions { key, reservation: Some(reservation(self.ttl)), is_partial: false };
         let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;

@@ -95,11 +95,20 @@ describe! { DECISIONS:
     /// Open streams of Envoy's external processing, including those that are being settled. The maximum is 16,384. See
     /// docs/reference/grpc.md#external-processing.
     EXT_PROC_STREAMS = GAUGE "quorate_ext_proc_streams" [];
-    /// Responses by what was charged. `cost` is `read`, `refunded` (a 4xx or 5xx without a cost), `unreadable` (the
-    /// reserve; check the cost's `name`), `interrupted` (at least the reserve: the client left, the connection was
-    /// upgraded, the node stopped, or Envoy lacks `allow_mode_override`) or `lost` (not settled, because the cluster
-    /// was unavailable). See docs/reference/grpc.md#costs-and-slots.
+    /// Responses by what was charged. `cost` is `read`, `refunded` (an error or another empty response without a cost),
+    /// `unreadable` (the reserve; check the cost's `name`), `estimated` (a model's stream ended without its final usage),
+    /// `interrupted` (the client left, the connection was upgraded, the node stopped, or Envoy lacks `allow_mode_override`) or
+    /// `lost` (not settled, because the cluster was unavailable). See docs/reference/grpc.md#costs-and-slots.
     EXT_PROC_SETTLEMENTS_TOTAL = COUNTER "quorate_ext_proc_settlements_total" ["cost"];
+    /// Calls that a binding with `ModelUsage` has charged. `usage` is `reported`, or `estimated` if a call ended without its final
+    /// usage. The first 1024 bindings get their own series. See docs/guides/runbook.md#tokens-are-estimated.
+    MODEL_CALLS_TOTAL = COUNTER "quorate_model_calls_total" ["binding", "usage"];
+    /// Requests through an Envoy filter with a `setting` that keeps their binding from working: `observability_mode`, `body_mode` or
+    /// `send_body_without_waiting_for_header_response`. See docs/guides/runbook.md#envoys-filter-is-misconfigured.
+    EXT_PROC_MISCONFIGURED_TOTAL = COUNTER "quorate_ext_proc_misconfigured_total" ["setting"];
+    /// Requests of gateways without the header or claim of a `key`. They share one counter. `binding` is `none` for
+    /// `AUTHORIZE_DESCRIPTORS`. The first 4096 keys get their own series. See docs/reference/bindings.md#keys.
+    MISSING_KEYS_TOTAL = COUNTER "quorate_missing_keys_total" ["binding", "key"];
     /// Redis commands; only with `RESP_PORT`. `result` is `ok`, `error` or `unavailable`. `error` means a client error,
     /// or that a library probed for a feature when it connected. `unavailable` means no decision, or that the domain
     /// has reached its maximum number of counters. Unsupported commands have `command="unknown"`.

@@ -21,12 +21,14 @@ mod by_policy;
 pub mod described;
 mod door;
 mod ext_proc;
+mod missing_keys;
 mod resp;
 mod uncounted;
 
 pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
 pub use door::DoorMetrics;
-pub use ext_proc::{CostOutcome, ExtProcMetrics};
+pub use ext_proc::{CostOutcome, ExtProcMetrics, FilterMistake, Hint, Outcomes};
+pub use missing_keys::MissingKeys;
 pub use resp::{CommandResult, OpenConnection, RespMetrics};
 pub use uncounted::Uncounted;
 
@@ -48,6 +50,7 @@ pub struct Metrics {
     invalid_addresses: IntCounterVec,
     unused_costs: IntCounterVec,
     uncounted: IntCounterVec,
+    pub missing_keys: Arc<MissingKeys>,
     unrecorded_reports: IntCounterVec,
     pub repeated_reports: IntCounter,
     pub by_client: RequestsByClient,
@@ -78,6 +81,7 @@ impl Metrics {
             invalid_addresses: add(&registry, described::INVALID_ADDRESSES_TOTAL.counters()?)?,
             unused_costs: add(&registry, described::UNUSED_COSTS_TOTAL.counters()?)?,
             uncounted: add(&registry, described::UNCOUNTED_REQUESTS_TOTAL.counters()?)?,
+            missing_keys: Arc::new(MissingKeys::new(add(&registry, described::MISSING_KEYS_TOTAL.counters()?)?)),
             unrecorded_reports: add(&registry, described::UNRECORDED_REPORTS_TOTAL.counters()?)?,
             repeated_reports: add(&registry, IntCounter::with_opts(described::REPEATED_REPORTS_TOTAL.opts())?)?,
             by_client: RequestsByClient::new(&registry)?,

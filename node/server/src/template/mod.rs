@@ -17,7 +17,7 @@ mod tests;
 mod values;
 
 pub use setting::{DescriptorTemplate, TemplateError};
-pub use values::only_line;
+pub use values::{DIGEST_DIGITS, only_line};
 
 /// What a gateway reports about a request, as it sent it. What it does not report is empty.
 pub trait RequestHead {
@@ -87,6 +87,7 @@ fn collect<'a>(entries: impl Iterator<Item = (&'a str, Result<String, String>)>)
 fn value(source: &KeySource, head: &impl RequestHead, level: Level) -> Result<String, String> {
     let bytes: Cow<'_, [u8]> = match source {
         KeySource::Header(name) => return values::header(head, name),
+        KeySource::HeaderDigest(name) => return values::header_digest(head, name),
         KeySource::Path => return Ok(values::path(head.uri()?, level)),
         KeySource::Claim(name) => values::claim(name, head.claim(name))?,
         KeySource::Address => values::address(head.address()),

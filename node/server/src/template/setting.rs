@@ -115,6 +115,10 @@ impl DescriptorTemplate {
         }))
     }
 
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &BindingKey> {
+        self.0.iter().map(|entry| &entry.key)
+    }
+
     /// The first key that takes a whole header, although that is a list of addresses.
     pub(crate) fn key_with_list(&self, head: &impl RequestHead) -> Option<&str> {
         key_with_list(self.0.iter().filter(|entry| entry.from_right.is_none()).map(|entry| &entry.key), head)

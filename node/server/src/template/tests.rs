@@ -122,3 +122,20 @@ fn claim_counts_only_if_it_has_one_exact_value() {
         assert!(claim(claims).unwrap_err().contains(why), "{claims:?}");
     }
 }
+
+#[test]
+fn digest_is_that_of_the_token_however_its_scheme_is_written() {
+    let digest = |bytes: &[u8], header_lines| {
+        value_of(KeySource::HeaderDigest("authorization".to_owned()), &Uniform { bytes, header_lines, claims: &[] })
+    };
+    // The start of the SHA-256 of `abc`, from FIPS 180.
+    let of_abc = Ok("ba7816bf8f01cfea414140de5dae2223".to_owned());
+    for sent in ["abc", "Bearer abc", "bearer abc", "BEARER  \t abc"] {
+        assert_eq!(digest(sent.as_bytes(), 1), of_abc, "{sent}");
+    }
+    for other in [&b"Bearerabc"[..], b"Basic abc", b"\xff", &[b'a'; 600]] {
+        assert!(digest(other, 1) != of_abc && digest(other, 1).unwrap().len() == DIGEST_DIGITS, "{other:?}");
+    }
+    assert_eq!([digest(b"abc", 0), digest(b"Bearer", 1)], [Ok(String::new()), Ok(String::new())]);
+    assert_eq!(digest(b"abc", 2), Err("the header authorization occurs more than once".to_owned()));
+}

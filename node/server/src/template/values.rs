@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_limits::Level;
+use ring::digest::{SHA256, digest};
 
 use super::{Claim, RequestHead};
 use crate::address_list::{self, REMEDY, is_address, is_list};
@@ -12,6 +13,25 @@ use crate::request_bounds::ENTRY_BYTES_MAX;
 
 /// Gateways send numbers as floating point. From 2^53 on, different ids become the same number.
 const INEXACT_FROM: f64 = 9_007_199_254_740_992.0;
+
+/// The length of a `HeaderDigest`.
+pub const DIGEST_DIGITS: usize = 32;
+const BEARER: &[u8] = b"bearer";
+
+/// The same as `hashed_key` of the client libraries, for the token in a header. No error shows the token.
+pub(super) fn header_digest(head: &impl RequestHead, name: &str) -> Result<String, String> {
+    let line = single_line(name, head.header(name))?;
+    let token = match line.split_at_checked(BEARER.len()) {
+        Some((scheme, rest))
+            if scheme.eq_ignore_ascii_case(BEARER) && rest.first().is_none_or(u8::is_ascii_whitespace) =>
+        {
+            rest.trim_ascii_start()
+        }
+        _ => line,
+    };
+    let start = digest(&SHA256, token).as_ref().first_chunk().map_or(0, |bytes| u128::from_be_bytes(*bytes));
+    Ok(if token.is_empty() { String::new() } else { format!("{start:0DIGEST_DIGITS$x}") })
+}
 
 /// A whole header.
 pub(super) fn header(head: &impl RequestHead, name: &str) -> Result<String, String> {
@@ -34,12 +54,16 @@ pub(super) fn has_list(head: &impl RequestHead, name: &str) -> bool {
 ///
 /// # Errors
 /// It has several lines, or is not UTF-8.
-pub fn only_line<'a>(name: &str, mut lines: impl Iterator<Item = &'a [u8]>) -> Result<&'a str, String> {
+pub fn only_line<'a>(name: &str, lines: impl Iterator<Item = &'a [u8]>) -> Result<&'a str, String> {
+    text(name, single_line(name, lines)?)
+}
+
+fn single_line<'a>(name: &str, mut lines: impl Iterator<Item = &'a [u8]>) -> Result<&'a [u8], String> {
     let line = lines.next().unwrap_or_default();
     if lines.next().is_some() {
         return Err(format!("the header {name} occurs more than once"));
     }
-    text(name, line)
+    Ok(line)
 }
 
 fn bounded(name: &str, value: &str) -> Result<String, String> {

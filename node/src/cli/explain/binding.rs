@@ -51,8 +51,10 @@ pub(super) fn describe(binding: &ExplainedBinding, domain: &str) -> String {
     let mut text = format!("\n{}\n{}", escaped(&title), columns(&rows));
     if !binding.costs.is_empty() {
         let mut rows = vec![["COST", "RESERVE", "FROM"].map(str::to_owned).to_vec()];
-        rows.extend(binding.costs.iter().map(|CostSpec { unit, reserve, from, name }| {
-            vec![unit.clone(), reserve.to_string(), format!("{from:?} {name}")]
+        rows.extend(binding.costs.iter().map(|CostSpec { unit, reserve, from, name, weights, value, .. }| {
+            let what = name.as_deref().or(weights.as_ref().map(|_| "weights"));
+            let source = what.map_or_else(|| format!("{from:?}"), |what| format!("{from:?} {what}"));
+            vec![unit.clone(), reserve.or(*value).unwrap_or(0).to_string(), source]
         }));
         let _ = write!(text, "\n{}", columns(&rows));
     }

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use quorate_api::bindings::BindingSet;
-use quorate_api::http::policy_ref;
+use quorate_api::http::{ErrorCode, policy_ref};
 use quorate_crds::cluster_status::OverridesStatus;
 use quorate_crds::{ConditionType, RateLimitCluster, Reason};
 use quorate_limits::binding::Binding;
+use quorate_limits::feature_level::BINDINGS;
 use quorate_limits::{Owner, Policy, PolicyName};
 use tokio::time::Instant;
 
@@ -125,7 +126,7 @@ impl BindingReconciler {
             return Ok((plan, Some("the cluster's spec.paused is true".to_owned())));
         }
         let mut result = self.send(inputs, view, &plan.put, &plan.delete).await;
-        if result.as_ref().is_err_and(|error| refusal(error).is_some()) {
+        if result.as_ref().is_err_and(|error| refusal(error, &plan.put).is_some()) {
             result = self.send_singly(inputs, view, plan).await;
         }
         let problem = result.err().map(|error| error.to_string());
@@ -222,7 +223,7 @@ impl BindingReconciler {
         let result = context.limiters.apply_bindings(&view.newest, &set).await;
         context.metrics.bindings_pushed(match &result {
             Ok(_) => "taken",
-            Err(error) if refusal(error).is_some() => "refused",
+            Err(error) if refusal(error, put).is_some() => "refused",
             Err(_) => "failed",
         });
         result.map(drop)
@@ -245,7 +246,7 @@ impl BindingReconciler {
         });
         for binding in plan.put.chunks(1).take(SINGLES_MAX) {
             let Err(error) = self.send(inputs, view, binding, &BTreeSet::new()).await else { continue };
-            let Some(rejection) = refusal(&error) else { return Err(error) };
+            let Some(rejection) = refusal(&error, binding) else { return Err(error) };
             let summary = inputs.bindings.iter().find(|summary| binding.iter().any(|it| it.name == summary.name));
             if let Some(content) = summary.and_then(|summary| summary.content.clone().ok()) {
                 self.refusals.insert(content.name.clone(), (content, rejection));
@@ -357,9 +358,14 @@ fn has_moved(inputs: &ClusterInputs<'_>, binding: &BindingSummary, row: &Binding
 }
 
 /// Why the nodes do not take a binding, if sending it again would not help. The planner has excluded other conflicts.
-fn refusal(error: &CallError) -> Option<Rejection> {
-    let Failure::Refused { status, message, .. } = &error.failure else { return None };
+fn refusal(error: &CallError, sent: &[Binding]) -> Option<Rejection> {
+    let Failure::Refused { status, message, code, .. } = &error.failure else { return None };
     match *status {
+        _ if *code == Some(ErrorCode::OlderMembers) && sent.iter().any(|it| it.feature_level() > BINDINGS) => {
+            let message = "ModelUsage, Constant costs and HeaderDigest need version 0.5 on all members; raise the cluster's \
+                           spec.version and wait for the upgrade, or remove that part";
+            Some(Rejection::new(Reason::Unsupported, message.to_owned()))
+        }
         StatusCode::BAD_REQUEST => Some(Rejection::new(
             Reason::Unsupported,
             format!("the nodes reject the binding: {message}; raise the cluster's spec.version, or remove that part"),

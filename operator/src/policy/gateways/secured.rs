@@ -47,7 +47,8 @@ impl CertificateClients {
 
     fn allows(&self, binding: &Binding) -> bool {
         self.permissions.iter().any(|(may_hold, domains)| {
-            (*may_hold || binding.costs.is_empty()) && (domains.is_empty() || domains.contains(&binding.domain))
+            (*may_hold || binding.costs.iter().all(|cost| !cost.is_settled()))
+                && (domains.is_empty() || domains.contains(&binding.domain))
         })
     }
 }

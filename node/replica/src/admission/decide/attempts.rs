@@ -64,6 +64,13 @@ impl<P: Platform> Limiter<P> {
         self.consensus.state().read(|state| state.live_reservations(now, max))
     }
 
+    /// For each limit of a verdict: whether it would admit the request if its open reservations were given back, as far as this
+    /// node knows.
+    pub fn fit_without_reservations(&self, verdict: &Verdict) -> Vec<bool> {
+        let now = self.consensus.clock().now();
+        self.consensus.state().read(|state| state.fit_without_reservations(now, verdict.charges()))
+    }
+
     /// Decides a request with options.
     ///
     /// # Errors

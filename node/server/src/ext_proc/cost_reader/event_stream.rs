@@ -2,17 +2,14 @@
 
 use memchr::memchr2;
 
-use super::json_scanner::{Found, JsonScanner};
+use super::json_scanner::JsonScanner;
 
 /// The space that may follow it is whitespace in JSON too.
 const DATA: &[u8] = b"data:";
 /// The data of the last event in the streams of `OpenAI`'s API.
 const DONE: &[u8] = b"[DONE]";
 
-pub(super) struct EventStream {
-    scanner: JsonScanner,
-    /// For each pointer, the cost in the last event that had it.
-    costs: Vec<Option<u64>>,
+pub struct EventStream {
     line: Line,
     /// Whether the last byte was a CR, so that an LF belongs to the same line ending.
     follows_cr: bool,
@@ -33,12 +30,9 @@ enum Line {
     Ignored,
 }
 
-impl EventStream {
-    pub fn new(scanner: JsonScanner) -> Self {
-        let costs = scanner.values().map(Found::cost).collect();
+impl Default for EventStream {
+    fn default() -> Self {
         Self {
-            scanner,
-            costs,
             line: Line::Start(0),
             follows_cr: false,
             is_in_event: false,
@@ -46,13 +40,22 @@ impl EventStream {
             follows_done: false,
         }
     }
+}
 
-    pub fn feed(&mut self, mut chunk: &[u8]) {
-        while let Some(&first) = chunk.first() {
-            let used = match (first, self.line) {
-                (b'\n', _) if self.follows_cr => 1,
+impl EventStream {
+    /// Reads to the end of the next event, or of the next line outside of events. Returns how many bytes it has used, if that end is
+    /// in this chunk.
+    pub fn read(&mut self, chunk: &[u8], scanner: &mut JsonScanner) -> Option<usize> {
+        let mut at = 0;
+        while let Some(&first) = chunk.get(at) {
+            let follows_cr = std::mem::replace(&mut self.follows_cr, first == b'\r');
+            at += match (first, self.line) {
+                (b'\n', _) if follows_cr => 1,
                 (b'\n' | b'\r', _) => {
-                    self.end_line();
+                    self.end_line(scanner);
+                    if !self.is_in_event {
+                        return Some(at + 1);
+                    }
                     1
                 }
                 (_, Line::Start(count)) => {
@@ -65,56 +68,39 @@ impl EventStream {
                     1
                 }
                 (_, Line::Data | Line::Ignored) => {
-                    let end = memchr2(b'\n', b'\r', chunk).unwrap_or(chunk.len());
+                    let rest = &chunk[at..];
+                    let line = &rest[..memchr2(b'\n', b'\r', rest).unwrap_or(rest.len())];
                     if self.line == Line::Data {
-                        self.scanner.feed(&chunk[..end]);
-                        let mut data = chunk[..end].iter().filter(|byte| **byte != b' ');
+                        scanner.feed(line);
+                        let mut data = line.iter().filter(|byte| **byte != b' ');
                         self.until_done = self
                             .until_done
                             .and_then(|rest| data.try_fold(rest, |rest, byte| rest.strip_prefix(&[*byte])));
                     }
-                    end
+                    line.len()
                 }
             };
-            self.follows_cr = first == b'\r';
-            chunk = &chunk[used..];
         }
+        None
     }
 
+    pub fn is_in_event(&self) -> bool {
+        self.is_in_event
+    }
+
+    /// Whether the event `[DONE]` has passed, and nothing since.
     pub fn is_done(&self) -> bool {
-        self.follows_done && !self.is_in_event && self.costs.iter().all(Option::is_some)
+        self.follows_done && !self.is_in_event
     }
 
-    /// A last event without its blank line counts if its data is complete. Otherwise the stream is truncated, and the costs so
-    /// far may be only a part of the total.
-    pub fn finish(mut self) -> Vec<Option<u64>> {
-        if self.is_in_event && !self.end_event() {
-            self.costs.fill(None);
-        }
-        self.costs
-    }
-
-    fn end_line(&mut self) {
+    fn end_line(&mut self, scanner: &mut JsonScanner) {
         match std::mem::replace(&mut self.line, Line::Start(0)) {
-            Line::Start(0) => _ = self.end_event(),
-            Line::Data => self.scanner.feed(b"\n"),
+            Line::Start(0) if self.is_in_event => {
+                self.follows_done = self.until_done.is_some_and(<[u8]>::is_empty);
+                (self.is_in_event, self.until_done) = (false, Some(DONE));
+            }
+            Line::Data => scanner.feed(b"\n"),
             Line::Start(_) | Line::Ignored => {}
         }
-    }
-
-    /// Returns whether the event's data was a complete document. Other events have no pointer.
-    fn end_event(&mut self) -> bool {
-        let is_complete = self.scanner.end();
-        for (cost, value) in self.costs.iter_mut().zip(self.scanner.values()) {
-            if is_complete && value != Found::Nothing {
-                *cost = value.cost();
-            }
-        }
-        self.scanner.reset();
-        if self.is_in_event {
-            self.follows_done = self.until_done.is_some_and(<[u8]>::is_empty);
-        }
-        (self.is_in_event, self.until_done) = (false, Some(DONE));
-        is_complete
     }
 }

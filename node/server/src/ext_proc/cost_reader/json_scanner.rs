@@ -3,46 +3,45 @@
 //! It parses only the objects and arrays that lead to a pointer. Elsewhere it counts brackets outside of strings, and validates
 //! nothing. So any depth needs no stack, and a client cannot hide a cost by making the backend echo an invalid string.
 
-use memchr::memchr2;
+use std::sync::Arc;
 
 use super::cost::{COST_BYTES_MAX, parse_cost};
+use super::json_string::{JsonString, unescaped};
+use super::pointers::{Name, Place, Pointers, Strings};
 
 /// The most bytes that one byte of a key takes in JSON: `\u0061`.
 const ESCAPE_BYTES: usize = 6;
+/// Of a longer name only the start is kept.
+const NAME_BYTES_MAX: usize = 256;
 
-pub(super) struct JsonScanner {
-    pointers: Vec<Pointer>,
+pub struct JsonScanner {
+    pointers: Arc<Pointers>,
+    /// By place.
+    found: Vec<Found>,
+    /// By [`Name`], as written.
+    names: [Vec<u8>; 3],
+    /// The size of the measured strings of all documents so far.
+    text_bytes: u64,
     /// The open objects and arrays that lead to a pointer, so at most as many as the longest has segments.
-    path: Vec<Container>,
+    path: Vec<(Place, Container)>,
+    /// Where the value is that comes next, or that is being read. `None` if nobody wants it.
+    place: Option<Place>,
     state: State,
-    /// The start of the current key or scalar, as written. Of a longer one it has `token_bytes_max` bytes, which are too many
-    /// for a cost or for a pointer's segment.
+    string: JsonString,
+    /// The start of the current key, name or scalar, as written. Of a longer one it has `token_bytes_max` bytes, which are too
+    /// many for a cost or for a pointer's segment.
     token: Vec<u8>,
     token_bytes_max: usize,
-    /// Whether the last byte was the backslash that begins an escape.
-    is_escaped: bool,
 }
 
-/// What a document has at a pointer.
+/// What a document has at a place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub enum Found {
     /// No value, or `null`.
     Nothing,
     Cost(u64),
-    Unreadable,
-}
-
-struct Pointer {
-    segments: Vec<Segment>,
-    /// How many segments match the position of the value that began last.
-    matched: usize,
-    found: Found,
-}
-
-struct Segment {
-    key: String,
-    /// The position in an array, if the key is one.
-    index: Option<u64>,
+    Text,
+    Other,
 }
 
 #[derive(Clone, Copy)]
@@ -55,6 +54,8 @@ enum Container {
 enum State {
     Expecting(Next),
     Key,
+    /// In a string that is kept.
+    Name(Name),
     /// In a number or a literal.
     Scalar,
     /// In a string, inside this many skipped objects and arrays.
@@ -83,64 +84,97 @@ impl Found {
     }
 }
 
-impl Pointer {
-    fn new(text: &str) -> Self {
-        let segment = |escaped: &str| Segment {
-            key: escaped.replace("~1", "/").replace("~0", "~"),
-            index: escaped.parse().ok().filter(|index: &u64| index.to_string() == escaped),
-        };
-        Self { segments: text.split('/').skip(1).map(segment).collect(), matched: 0, found: Found::Nothing }
-    }
-}
-
 impl JsonScanner {
-    pub fn new<'a>(pointers: impl IntoIterator<Item = &'a str>) -> Self {
-        let pointers: Vec<_> = pointers.into_iter().map(Pointer::new).collect();
-        let keys = pointers.iter().flat_map(|pointer| &pointer.segments).map(|segment| segment.key.len());
-        let token_bytes_max = COST_BYTES_MAX.max(ESCAPE_BYTES * keys.max().unwrap_or(0)) + 1;
-        let state = State::Expecting(Next::Value);
-        Self { pointers, path: Vec::new(), state, token: Vec::new(), token_bytes_max, is_escaped: false }
+    pub fn new(pointers: Arc<Pointers>) -> Self {
+        Self {
+            found: vec![Found::Nothing; pointers.count()],
+            names: Default::default(),
+            text_bytes: 0,
+            path: Vec::new(),
+            place: Some(Place::default()),
+            state: State::Expecting(Next::Value),
+            string: JsonString::default(),
+            token: Vec::new(),
+            token_bytes_max: NAME_BYTES_MAX.max(COST_BYTES_MAX.max(ESCAPE_BYTES * pointers.key_bytes_max()) + 1),
+            pointers,
+        }
     }
 
+    /// Anything but whitespace after the document makes it invalid.
     pub fn feed(&mut self, mut chunk: &[u8]) {
         while !chunk.is_empty() {
-            let used = match self.state {
-                State::Expecting(next) => self.read_structure(next, chunk),
-                State::Key => self.read_key(chunk),
-                State::Scalar => self.read_scalar(chunk),
-                State::Text(depth) => self.skip_text(depth, chunk),
-                State::Skipping(depth) => self.skip_containers(depth, chunk),
-                State::Invalid => return,
-            };
-            chunk = &chunk[used..];
+            chunk = &chunk[self.step(chunk)..];
         }
+    }
+
+    /// Reads no further than the end of the document. Returns how many bytes it has used, if that end is in this chunk.
+    pub fn feed_document(&mut self, chunk: &[u8]) -> Option<usize> {
+        let mut used = 0;
+        while !self.is_complete() {
+            used += self.step(chunk.get(used..).filter(|rest| !rest.is_empty())?);
+        }
+        Some(used)
     }
 
     /// Ends the document, and returns whether it is complete.
     pub fn end(&mut self) -> bool {
-        self.feed(b" ");
+        if self.state == State::Scalar && self.path.is_empty() {
+            self.feed(b" ");
+        }
+        self.is_complete()
+    }
+
+    fn is_complete(&self) -> bool {
         self.state == AFTER_VALUE && self.path.is_empty()
     }
 
-    /// The value at each pointer. Of duplicate keys the last one counts.
-    pub fn values(&self) -> impl Iterator<Item = Found> {
-        self.pointers.iter().map(|pointer| pointer.found)
+    /// The value at a place so far. Of duplicate keys the last one counts.
+    pub fn at(&self, place: Place) -> Found {
+        self.found[place.0]
+    }
+
+    pub fn has(&self, place: Place) -> bool {
+        self.at(place) != Found::Nothing
+    }
+
+    /// As written. Empty if the document has none.
+    pub fn name(&self, name: Name) -> &[u8] {
+        &self.names[name as usize]
+    }
+
+    pub fn text_bytes(&self) -> u64 {
+        self.text_bytes
     }
 
     /// Prepares for the next document.
     pub fn reset(&mut self) {
         self.path.clear();
-        (self.state, self.is_escaped) = (State::Expecting(Next::Value), false);
-        for pointer in &mut self.pointers {
-            (pointer.matched, pointer.found) = (0, Found::Nothing);
+        self.found.fill(Found::Nothing);
+        self.names.iter_mut().for_each(Vec::clear);
+        (self.place, self.state, self.string) =
+            (Some(Place::default()), State::Expecting(Next::Value), JsonString::default());
+    }
+
+    /// Like the methods for each state, it returns how many bytes it has used.
+    fn step(&mut self, chunk: &[u8]) -> usize {
+        match self.state {
+            State::Expecting(next) => self.read_structure(next, chunk),
+            State::Key => self.read_token(chunk, Self::end_key),
+            State::Name(name) => self.read_token(chunk, |this| {
+                this.names[name as usize].clone_from(&this.token);
+                this.state = AFTER_VALUE;
+            }),
+            State::Scalar => self.read_scalar(chunk),
+            State::Text(depth) => self.skip_text(depth, chunk),
+            State::Skipping(depth) => self.skip_containers(depth, chunk),
+            State::Invalid => chunk.len(),
         }
     }
 
-    /// Like the other methods for a state, it returns how many bytes it has used.
     fn read_structure(&mut self, next: Next, chunk: &[u8]) -> usize {
         let Some(at) = chunk.iter().position(|byte| !byte.is_ascii_whitespace()) else { return chunk.len() };
         self.token.clear();
-        self.state = match (next, chunk[at], self.path.last()) {
+        self.state = match (next, chunk[at], self.path.last().map(|(_, container)| container)) {
             (Next::KeyOrEnd | Next::CommaOrEnd, b'}', Some(Container::Object))
             | (Next::ValueOrEnd | Next::CommaOrEnd, b']', Some(Container::Array { .. })) => {
                 self.path.pop();
@@ -158,25 +192,33 @@ impl JsonScanner {
     }
 
     fn begin_value(&mut self, first: u8) -> State {
-        if let Some(Container::Array { next_index }) = self.path.last_mut() {
-            let index = std::mem::replace(next_index, *next_index + 1);
-            enter(&mut self.pointers, self.path.len(), |segment| segment.index == Some(index));
+        if let Some((array, Container::Array { next_index })) = self.path.last_mut() {
+            self.place = self.pointers.element(*array, std::mem::replace(next_index, *next_index + 1));
         }
-        let (depth, mut leads_to_pointer) = (self.path.len(), false);
-        for pointer in self.pointers.iter_mut().filter(|pointer| pointer.matched == depth) {
-            let is_here = pointer.segments.len() == depth;
-            pointer.found = if is_here { Found::Unreadable } else { Found::Nothing };
-            leads_to_pointer |= !is_here;
+        if let Some(place) = self.place {
+            let node = self.pointers.node(place);
+            if !node.is_repeated && self.found[place.0] != Found::Nothing {
+                forget(&self.pointers, place, &mut self.found);
+            }
+            match first {
+                b'"' => self.found[place.0] = Found::Text,
+                b'{' | b'[' => self.found[place.0] = Found::Other,
+                _ => {}
+            }
+            match (first, node.strings) {
+                (b'"', Strings::Keep(name)) => return State::Name(name),
+                (b'{', _) if !node.children.is_empty() => {
+                    self.path.push((place, Container::Object));
+                    return State::Expecting(Next::KeyOrEnd);
+                }
+                (b'[', _) if !node.children.is_empty() => {
+                    self.path.push((place, Container::Array { next_index: 0 }));
+                    return State::Expecting(Next::ValueOrEnd);
+                }
+                _ => {}
+            }
         }
         match first {
-            b'{' if leads_to_pointer => {
-                self.path.push(Container::Object);
-                State::Expecting(Next::KeyOrEnd)
-            }
-            b'[' if leads_to_pointer => {
-                self.path.push(Container::Array { next_index: 0 });
-                State::Expecting(Next::ValueOrEnd)
-            }
             b'{' | b'[' => State::Skipping(1),
             b'"' => State::Text(0),
             _ => {
@@ -186,40 +228,45 @@ impl JsonScanner {
         }
     }
 
-    fn read_key(&mut self, chunk: &[u8]) -> usize {
-        let end = self.closing_quote(chunk);
+    fn read_token(&mut self, chunk: &[u8], at_its_end: impl FnOnce(&mut Self)) -> usize {
+        let end = self.string.read(chunk, &mut 0);
         self.keep(&chunk[..end.unwrap_or(chunk.len())]);
         let Some(end) = end else { return chunk.len() };
-        let unescaped;
-        let key = if self.token.contains(&b'\\') {
-            unescaped = serde_json::from_slice::<String>(&[b"\"", &self.token[..], b"\""].concat());
-            unescaped.as_ref().ok().map(String::as_bytes)
-        } else {
-            Some(&self.token[..])
-        };
-        enter(&mut self.pointers, self.path.len(), |segment| key == Some(segment.key.as_bytes()));
-        self.state = State::Expecting(Next::Colon);
+        at_its_end(self);
         end + 1
+    }
+
+    fn end_key(&mut self) {
+        let member = |key: &[u8]| self.pointers.member(self.path.last()?.0, key);
+        self.place = if self.token.contains(&b'\\') {
+            unescaped(&self.token).and_then(|key| member(key.as_bytes()))
+        } else {
+            member(&self.token)
+        };
+        self.state = State::Expecting(Next::Colon);
     }
 
     fn read_scalar(&mut self, chunk: &[u8]) -> usize {
         let end = chunk.iter().position(|byte| ends_scalar(*byte));
         self.keep(&chunk[..end.unwrap_or(chunk.len())]);
         let Some(end) = end else { return chunk.len() };
-        let depth = self.path.len();
-        for pointer in self.pointers.iter_mut().filter(|it| it.matched == depth && it.segments.len() == depth) {
-            pointer.found = match &self.token[..] {
-                // `[DONE]` ends the streams of many LLM APIs, and looks like an array.
-                b"null" | b"DONE" => Found::Nothing,
-                text => parse_cost(text).map_or(Found::Unreadable, Found::Cost),
-            };
+        // `[DONE]` ends the streams of many LLM APIs, and looks like an array.
+        if let Some(place) = self.place.filter(|_| !matches!(&self.token[..], b"null" | b"DONE")) {
+            let earlier = self.at(place).cost().unwrap_or(0);
+            self.found[place.0] =
+                parse_cost(&self.token).map_or(Found::Other, |cost| Found::Cost(cost.saturating_add(earlier)));
         }
         self.state = AFTER_VALUE;
         end
     }
 
     fn skip_text(&mut self, depth: u64, chunk: &[u8]) -> usize {
-        let Some(end) = self.closing_quote(chunk) else { return chunk.len() };
+        let mut bytes = 0;
+        let end = self.string.read(chunk, &mut bytes);
+        if self.place.is_some_and(|place| self.pointers.node(place).strings == Strings::Measure) {
+            self.text_bytes += bytes;
+        }
+        let Some(end) = end else { return chunk.len() };
         self.state = if depth == 0 { AFTER_VALUE } else { State::Skipping(depth) };
         end + 1
     }
@@ -240,31 +287,17 @@ impl JsonScanner {
         chunk.len()
     }
 
-    /// Where the current string ends, if it does in this chunk.
-    fn closing_quote(&mut self, chunk: &[u8]) -> Option<usize> {
-        let mut at = usize::from(std::mem::take(&mut self.is_escaped));
-        while let Some(rest) = chunk.get(at..) {
-            at += memchr2(b'"', b'\\', rest)?;
-            if chunk[at] == b'"' {
-                return Some(at);
-            }
-            at += 2;
-        }
-        self.is_escaped = true;
-        None
-    }
-
     fn keep(&mut self, bytes: &[u8]) {
         let space = self.token_bytes_max.saturating_sub(self.token.len());
         self.token.extend_from_slice(&bytes[..bytes.len().min(space)]);
     }
 }
 
-/// Moves the pointers to the next member of the container at `depth`, which is 1 for the outermost.
-fn enter(pointers: &mut [Pointer], depth: usize, is_member: impl Fn(&Segment) -> bool) {
-    let outer = depth.saturating_sub(1);
-    for pointer in pointers.iter_mut().filter(|pointer| pointer.matched >= outer) {
-        pointer.matched = if pointer.segments.get(outer).is_some_and(&is_member) { depth } else { outer };
+/// Forgets what an earlier member with the same key had.
+fn forget(pointers: &Pointers, place: Place, found: &mut [Found]) {
+    found[place.0] = Found::Nothing;
+    for (_, child) in &pointers.node(place).children {
+        forget(pointers, *child, found);
     }
 }
 

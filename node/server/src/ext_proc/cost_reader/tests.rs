@@ -1,18 +1,35 @@
 use std::fmt::Write as _;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use quorate_limits::Limit;
+use quorate_limits::feature_level::{BINDINGS, LATEST};
 use serde_json::Value;
 
 use super::*;
 
-const JSON: &str = "application/json";
-const EVENTS: &str = "text/event-stream";
+pub const JSON: &str = "application/json";
+pub const LINES: &str = "application/x-ndjson";
+pub const EVENTS: &str = "text/event-stream";
+pub const FRAMES: &str = "application/vnd.amazon.eventstream";
+
+/// A frame of an AWS event stream, with checksums of zeros.
+pub fn frame(payload: &str) -> Vec<u8> {
+    let headers = b"\x0d:message-type\x07\x00\x05event";
+    let [total, of_headers] = [16 + headers.len() + payload.len(), headers.len()].map(|it| u32::try_from(it).unwrap());
+    [&total.to_be_bytes()[..], &of_headers.to_be_bytes(), &[0; 4], headers, payload.as_bytes(), &[0; 4]].concat()
+}
+
+/// The same with an event of the model, as `InvokeModel` wraps it.
+pub fn wrapped_frame(event: &str) -> Vec<u8> {
+    frame(&format!(r#"{{"bytes": "{}","p":"abc"}}"#, BASE64_STANDARD.encode(event).replace('/', "\\/")))
+}
 
 fn read<'a>(pointers: &[&str], content_type: &str, chunks: impl IntoIterator<Item = &'a [u8]>) -> Vec<Option<u64>> {
-    let mut reader = CostReader::new(pointers.iter().copied(), content_type.as_bytes());
+    let mut reader = CostReader::new(pointers.iter().copied(), content_type, Level(LATEST));
     chunks.into_iter().for_each(|chunk| reader.feed(chunk));
     reader.finish()
 }
@@ -63,7 +80,7 @@ fn pointer_is_found_in_a_json_body() {
 fn json_body_without_a_valid_cost_cannot_be_read() {
     let long = format!(r#"{{"n":1.{}1}}"#, "0".repeat(100));
     let values = ["null", "-1", "0.5", "1e16", r#""130""#, "true", "[130]", r#"{"n":130}"#];
-    let bodies = ["", "<html>", r#"{"n":130"#, r#"{"n":130,}"#, r#"{"n":130]"#, r#"{"n":130}{"n":1}"#, &long];
+    let bodies = ["", "<html>", r#"{"n":130"#, r#"{"n":130,}"#, r#"{"n":130]"#, &long];
     for body in values.map(|value| format!(r#"{{"n":{value}}}"#)).into_iter().chain(bodies.map(str::to_owned)) {
         assert_eq!(cost("/n", JSON, &body), None, "{body}");
     }
@@ -93,7 +110,7 @@ fn last_event_that_has_the_pointer_gives_the_cost() {
         "data: {\"u\":{\"n\":130}}\n\ndata: [DONE]",
         "data: {\"u\":{\"n\":130}}\n",
     ] {
-        assert_eq!(cost("/u/n", "Text/Event-Stream ; charset=utf-8", body), Some(130), "{body:?}");
+        assert_eq!(cost("/u/n", EVENTS, body), Some(130), "{body:?}");
     }
     assert_eq!(cost("/0", EVENTS, "data: [130]\n\ndata: [DONE]\n\n"), Some(130));
     let body = b"data: {\"in\":25,\"out\":1}\n\ndata: {\"out\":105}\n\n";
@@ -101,10 +118,36 @@ fn last_event_that_has_the_pointer_gives_the_cost() {
 }
 
 #[test]
-fn earlier_cost_does_not_replace_an_invalid_or_truncated_one() {
-    for end in ["data: {\"n\":-1}\n\n", "data: {\"n\":\"2\"}\n\n", "data: {\"n\":13", "data: {\n", "event: a\n", "da"] {
-        assert_eq!(cost("/n", EVENTS, format!("data: {{\"n\":1}}\n\n{end}")), None, "{end:?}");
+fn cost_is_the_last_in_lines_arrays_and_frames() {
+    let frames = [frame(r#"{"n":1}"#), frame(""), frame(r#"{"by":0,"n":130}"#), frame("{}")].concat();
+    let wrapped =
+        [wrapped_frame(r#"{"n":1}"#), wrapped_frame(r#"{"text":"???","n":130}"#), frame(r#"{"bytes":"!!!!"}"#)];
+    for (content_type, body) in [
+        (LINES, &b"{\"n\":1}\n{\"n\":130}\r\n\n{}"[..]),
+        (JSON, b"{\"n\":1}\n{\n\"n\":130}"),
+        (JSON, b" [{\"n\":1}\r\n,\r\n{\"n\":130},7,[{\"n\":2}],{}]"),
+        (FRAMES, &frames),
+        (FRAMES, &wrapped.concat()),
+    ] {
+        assert_eq!(cost("/n", content_type, body), Some(130), "{}", body.escape_ascii());
+        let mut before = CostReader::new(["/n"], content_type, Level(BINDINGS));
+        before.feed(body);
+        assert_eq!(before.finish(), [None], "{}", body.escape_ascii());
     }
+    assert_eq!(cost("/0/n", JSON, r#"[{"n":130},{"n":1}]"#), Some(130));
+    assert_eq!(cost("/n", LINES, "text\n{\"n\":0}\n"), None, "the client may have chosen the second line");
+    assert_eq!(cost("/n", FRAMES, [&[0; 12][..], &frames].concat()), None, "a frame that is shorter than its prelude");
+}
+
+#[test]
+fn cost_that_was_read_is_never_erased() {
+    for end in ["data: {\"n\":-1}\n\n", "data: {\"n\":\"2\"}\n\n", "data: {\"n\":13", "data: {\n", "retry: 5\n", "da"] {
+        assert_eq!(cost("/n", EVENTS, format!("data: {{\"n\":130}}\n\n{end}")), Some(130), "{end:?}");
+    }
+    for body in ["{\"n\":130}\n{\"n\":1", r#"{"n":130}{"n":1}"#, r#"[{"n":130},{"n":1"#] {
+        assert_eq!(cost("/n", JSON, body), Some(130), "{body}");
+    }
+    assert_eq!(cost("/n", FRAMES, [&frame(r#"{"n":130}"#)[..], &frame(r#"{"n":13}"#)[..40]].concat()), Some(130));
     assert_eq!(cost("/n", EVENTS, "data: {\"n\":1\ndata:30}\n\n"), None, "lines are joined with a line feed");
 }
 
@@ -113,7 +156,9 @@ const KEYS: [&str; 5] = ["a", "0", "1", "~/", "é\"\\"];
 
 fn pointers() -> impl Strategy<Value = Vec<String>> {
     let segment = select(&KEYS[..]).prop_map(|key| format!("/{}", key.replace('~', "~0").replace('/', "~1")));
-    vec(vec(segment, 1..4).prop_map(|segments| segments.concat()), 8)
+    // With the first one, an array is one document.
+    vec(vec(segment, 1..4).prop_map(|segments| segments.concat()), 7)
+        .prop_map(|rest| [vec!["/0".to_owned()], rest].concat())
 }
 
 /// An object or an array, with line feeds wherever JSON allows them.
@@ -142,11 +187,11 @@ fn container(value: BoxedStrategy<String>) -> impl Strategy<Value = String> {
     ]
 }
 
-/// The costs by `serde_json`, each from the last document that has its pointer.
+/// The costs by `serde_json`, each from the last document that has one at its pointer.
 fn expected(pointers: &[String], documents: &[String]) -> Vec<Option<u64>> {
     let documents: Vec<Value> = documents.iter().map(|text| serde_json::from_str(text).unwrap()).collect();
-    let last = |pointer| documents.iter().rev().find_map(|it| it.pointer(pointer).filter(|value| !value.is_null()));
-    pointers.iter().map(|pointer| last(pointer)?.as_u64().filter(|cost| *cost <= Limit::LIMIT_MAX)).collect()
+    let cost = |document: &Value, pointer| document.pointer(pointer)?.as_u64().filter(|cost| *cost <= Limit::LIMIT_MAX);
+    pointers.iter().map(|pointer| documents.iter().rev().find_map(|document| cost(document, pointer))).collect()
 }
 
 fn read_split(pointers: &[String], content_type: &str, body: &[u8], splits: &[Index]) -> Vec<Option<u64>> {
@@ -180,6 +225,17 @@ proptest! {
         let body = (events.concat() + "data: [DONE]\n\n").replace('\n', line_end);
         prop_assert_eq!(read_split(&pointers, EVENTS, body.as_bytes(), &splits), expected(&pointers, &documents));
     }
+
+    #[test]
+    fn lines_and_frames_split_anywhere_have_the_costs_that_serde_json_finds(
+        pointers in pointers(), documents in vec(document(), 0..4), splits in vec(any::<Index>(), 0..20),
+    ) {
+        let framed = |frame: fn(&str) -> Vec<u8>| documents.iter().flat_map(|text| frame(text)).collect();
+        let lines = documents.join("\n").into_bytes();
+        for (content_type, body) in [(LINES, lines), (FRAMES, framed(frame)), (FRAMES, framed(wrapped_frame))] {
+            prop_assert_eq!(read_split(&pointers, content_type, &body, &splits), expected(&pointers, &documents));
+        }
+    }
 }
 
 #[test]
@@ -192,9 +248,14 @@ fn events_are_done_only_after_the_cost_and_the_whole_marker() {
         ("data: {\"n\":1}\n\nevent: [DONE]\n\n", false),
         ("data: {\"n\":1,\"text\":\"[DONE]\"}\n\n", false),
         ("data: {}\n\ndata: [DONE]\n\n", false),
+        ("data: {\"n\":1}\n\nevent: message_stop\ndata: {\"type\":\"message_stop\"}\n\n", true),
+        ("data: {\"type\":\"response.completed\",\"n\":1}\n\n", true),
+        ("data: {\"n\":1,\"details\":{\"finish_reason\":\"length\"}}\n\n", true),
+        ("data: {\"n\":1,\"details\":null,\"x\":{\"type\":\"message_stop\"}}\n\n", false),
+        ("data: {\"type\":\"message_stop\"}\n\n", false),
     ] {
         for size in 1..=body.len() {
-            let mut reader = CostReader::new(["/n"], b"text/event-stream");
+            let mut reader = CostReader::new(["/n"], EVENTS, Level(LATEST));
             body.as_bytes().chunks(size).for_each(|chunk| reader.feed(chunk));
             assert_eq!(reader.is_done(), is_done, "{body:?} in chunks of {size}");
         }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use axum::http::{HeaderMap, Response, StatusCode, Uri};
 use quorate_api::http::{ErrorCode, policy_ref};
-use quorate_limits::binding::{Binding, BindingKey, BindingLookup, BindingRef, KeySource};
-use quorate_limits::{PolicyName, Request};
+use quorate_limits::binding::{Binding, BindingCost, BindingKey, BindingLookup, BindingRef, KeySource};
+use quorate_limits::{Descriptor, PolicyName, Request};
 
 use super::head::ForwardedHead;
 use super::{charge, deny_status, refused, split, undecided};
@@ -86,7 +86,9 @@ pub(super) async fn decide(
     let level = doors.gateways.feature_level();
     match check_support(&binding).and_then(|()| template::descriptor(&binding.keys, &head, level)) {
         Ok(descriptor) => {
-            let request = Request::of(&binding.domain, descriptor);
+            doors.gateways.missing_keys.note(Some(&binding.name), &binding.keys, &descriptor);
+            let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
+            let request = Request::of(&binding.domain, Descriptor { costs, ..descriptor });
             charge(doors, &request, binding.timeout.saturating_sub(since.elapsed()), deny_status).await
         }
         Err(error) => {
@@ -98,11 +100,19 @@ pub(super) async fn decide(
 
 /// Refuses a binding of which a part would have no effect: these gateways send only headers and a path, and no response.
 fn check_support(binding: &Binding) -> Result<(), String> {
-    let is_missing =
-        |key: &&BindingKey| !matches!(key.source, KeySource::Header(_) | KeySource::Path | KeySource::Constant(_));
+    let is_missing = |key: &&BindingKey| {
+        !matches!(
+            key.source,
+            KeySource::Header(_) | KeySource::HeaderDigest(_) | KeySource::Path | KeySource::Constant(_)
+        )
+    };
     let (what, remedy) = match binding.keys.iter().find(is_missing) {
-        Some(BindingKey { key, .. }) => (format!("the key {key}"), "take it from Header, Path or Constant"),
-        None if !binding.costs.is_empty() => ("costs".to_owned(), "call a binding without costs"),
+        Some(BindingKey { key, .. }) => {
+            (format!("the key {key}"), "take it from Header, Path or Constant, or from HeaderDigest")
+        }
+        None if binding.costs.iter().any(BindingCost::is_settled) => {
+            ("costs".to_owned(), "call a binding without costs, or with only Constant ones")
+        }
         None => return Ok(()),
     };
     let name = policy_ref(&binding.name);

@@ -81,7 +81,12 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
         doors.gateways.list_warning.log(&parameters.domain, key);
     }
     match parameters.request(&doors.settings.authorize, &head, doors.gateways.feature_level()) {
-        Ok(request) => charge(doors, &request, parameters.deadline, parameters.deny_status).await,
+        Ok(request) => {
+            for descriptor in &request.descriptors {
+                doors.gateways.missing_keys.note(None, doors.settings.authorize.keys(), descriptor);
+            }
+            charge(doors, &request, parameters.deadline, parameters.deny_status).await
+        }
         Err(error) => refused(parameters.deny_status, ErrorCode::Invalid, error),
     }
 }

@@ -15,7 +15,7 @@ use crate::http::answer::{HandlerResult, bad_request};
 use crate::http::check_json::bounded;
 use crate::http::guard::{Callers, refuse};
 use crate::http::{DECISION_DEADLINE, Doors, answer};
-use crate::template::{self, Claim, RequestHead};
+use crate::template::{self, Claim, DIGEST_DIGITS, RequestHead};
 
 /// Marks a parameter as the value of a key, for keys such as `hits` and `domain`.
 const KEY_PREFIX: &str = "key.";
@@ -163,6 +163,11 @@ impl GivenValues<'_> {
                 Some(KeySource::Constant(value)) if *value != entry.value => {
                     return Err(format!("{key}: binding {name} always sets it to {value:?}; leave it out"));
                 }
+                Some(KeySource::HeaderDigest(_)) if !is_digest(&entry.value) => {
+                    let remedy =
+                        format!("give its {DIGEST_DIGITS} hex digits as the accounts list them, and never the secret");
+                    return Err(format!("{key}: binding {name} counts by the digest of a header; {remedy}"));
+                }
                 Some(_) if self.given[..at].iter().any(|earlier| Self::key(earlier) == key) => {
                     return Err(format!("{key} is given twice; ask for one request at a time"));
                 }
@@ -179,11 +184,20 @@ impl GivenValues<'_> {
         let entries = |key: &BindingKey| {
             let given = self.given.iter().find(|entry| Self::key(entry) == key.key).map(|entry| entry.value.as_str());
             let value = given.or(route.filter(|_| key.source == KeySource::Route)).unwrap_or_default();
+            if matches!(key.source, KeySource::HeaderDigest(_)) {
+                return Ok(vec![(key.key.as_str().into(), value.into())]);
+            }
             template::descriptor(slice::from_ref(key), &OneValue(value), level)
                 .map(|descriptor| descriptor.entries.into_vec())
         };
         Ok(binding.keys.iter().map(entries).collect::<Result<Vec<_>, _>>()?.concat())
     }
+}
+
+/// An empty one stands for a request without the header.
+fn is_digest(text: &str) -> bool {
+    text.is_empty()
+        || (text.len() == DIGEST_DIGITS && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')))
 }
 
 /// A request that has the same value in every source.

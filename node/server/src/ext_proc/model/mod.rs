@@ -1,0 +1,150 @@
+//! Counts the tokens of a call to a language model, for costs from `ModelUsage`.
+//!
+//! `request` and `prompt` read the request, and `usage_asker` changes it so that a stream reports its usage. `usage_reader` finds
+//! that by the table of `providers`, and `usage_event_filter` hides it from a client that has not asked for it.
+
+use quorate_limits::Level;
+use quorate_limits::binding::{ModelUsage, Tokens};
+
+use self::prompt::Prompt;
+use self::request::{Endpoint, unmetered};
+use self::usage_reader::{Reading, UsageReader};
+use super::head::Headers;
+use crate::metrics::CostOutcome;
+
+#[cfg(test)]
+mod fixtures;
+#[cfg(any(test, feature = "testing"))]
+pub mod fuzz;
+mod prompt;
+mod providers;
+mod request;
+mod table;
+#[cfg(test)]
+mod tests;
+mod usage_asker;
+mod usage_event_filter;
+mod usage_reader;
+
+pub use self::request::ModelRequest;
+pub use self::usage_asker::UsageAsker;
+pub use self::usage_event_filter::UsageEventFilter;
+
+/// For estimates. It fits English text.
+const BYTES_PER_TOKEN: u64 = 4;
+
+/// Whitespace, or a part of a byte order mark.
+fn may_precede_json(byte: u8) -> bool {
+    byte.is_ascii_whitespace() || "\u{feff}".as_bytes().contains(&byte)
+}
+
+pub struct ModelCall {
+    request: ModelRequest,
+    prompt: Prompt,
+    /// `None` until the response has begun.
+    reader: Option<UsageReader>,
+}
+
+/// How a call has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ending {
+    /// Whether the response has ended by itself.
+    pub is_complete: bool,
+    /// Whether it is free unless it reports a cost, as an error is.
+    pub is_free: bool,
+}
+
+/// What is known about the tokens of a call that has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Counted {
+    outcome: CostOutcome,
+    tokens: (Tokens, Tokens),
+    models: (String, String),
+}
+
+impl ModelCall {
+    pub fn new(request: ModelRequest) -> Self {
+        Self { request, prompt: Prompt::default(), reader: None }
+    }
+
+    pub fn feed_request(&mut self, data: &[u8]) {
+        self.prompt.feed(data);
+    }
+
+    /// Why the binding does not admit the request that has arrived so far.
+    pub fn refusal(&self, options: &ModelUsage) -> Option<String> {
+        let is_background = self.request.endpoint == Endpoint::Responses && self.prompt.is_background();
+        (is_background && !options.allows_unmetered).then(|| unmetered("a response in the background"))
+    }
+
+    pub fn read_headers(&mut self, headers: &Headers, level: Level) {
+        self.reader = Some(UsageReader::new(headers, level));
+    }
+
+    pub fn feed_response(&mut self, data: &[u8]) {
+        if let Some(reader) = &mut self.reader {
+            reader.feed(data);
+        }
+    }
+
+    /// Whether the response has said that it is complete.
+    pub fn is_done(&self) -> bool {
+        self.reader.as_ref().is_some_and(UsageReader::is_done)
+    }
+
+    pub fn finish(self, Ending { is_complete, is_free }: Ending) -> Counted {
+        let input = self.estimated_input();
+        let reading = self.reader.map(|reader| reader.finish(is_complete)).unwrap_or_default();
+        let Reading { tokens, mut models, is_final, estimate, has_error, is_stream } = reading;
+        let has_nothing = tokens.is_none() && estimate == 0;
+        let outcome = match () {
+            () if is_final => CostOutcome::Read,
+            () if tokens.is_none() && is_free => CostOutcome::Refunded,
+            () if has_nothing && is_stream && has_error => CostOutcome::Refunded,
+            () if has_nothing && is_complete && self.request.endpoint == Endpoint::Free => CostOutcome::Refunded,
+            () if tokens.is_none() && is_complete && !is_stream => CostOutcome::Unreadable,
+            () if is_complete => CostOutcome::Estimated,
+            () => CostOutcome::Interrupted,
+        };
+        let (mut own, of_steps) = tokens.unwrap_or_default();
+        // A complete response without usage and text, as to an upload, has not run a model on its request.
+        let has_estimate = !(is_final || (outcome == CostOutcome::Unreadable && has_nothing));
+        if has_estimate {
+            (own.input, own.output) = (own.input.max(input), own.output.max(estimate));
+        }
+        if models.0.is_empty() {
+            models.0 = self.request.model;
+        }
+        if models.1.is_empty() {
+            models.1.clone_from(&models.0);
+        }
+        Counted { outcome, tokens: (own, of_steps), models }
+    }
+
+    fn estimated_input(&self) -> u64 {
+        match (self.prompt.tokens(), self.request.endpoint) {
+            (Some(tokens), _) => tokens,
+            // Text shrinks to about a quarter.
+            (None, _) if self.request.is_compressed => self.prompt.body_bytes(),
+            (None, Endpoint::Completions) => self.prompt.body_bytes().div_ceil(BYTES_PER_TOKEN),
+            // It is a file.
+            (None, _) => 0,
+        }
+    }
+}
+
+impl Counted {
+    pub fn outcome(&self) -> CostOutcome {
+        self.outcome
+    }
+
+    pub fn cost(&self, usage: &ModelUsage, reserve: u64) -> u64 {
+        let measured = usage.measure.cost(&[(self.tokens.0, &self.models.0), (self.tokens.1, &self.models.1)]);
+        match self.outcome {
+            CostOutcome::Read => measured,
+            CostOutcome::Refunded => 0,
+            CostOutcome::Unreadable | CostOutcome::Lost => measured.max(reserve),
+            CostOutcome::Estimated | CostOutcome::Interrupted => measured.max(usage.at_least),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! What the head of a request says about a call to a model.
+
+use quorate_limits::binding::ModelUsage;
+
+use super::providers::{BATCH_PATHS, FREE_PATHS};
+use crate::ext_proc::head::Headers;
+
+/// With one of these, a backend may refuse a changed request.
+const SIGNATURES: [&str; 6] =
+    ["content-digest", "content-md5", "digest", "repr-digest", "signature", "x-amz-content-sha256"];
+/// Of a longer name in a path only the start is kept.
+const MODEL_BYTES_MAX: usize = 256;
+
+/// A request that can cost tokens.
+#[derive(Clone, Debug, Default)]
+pub struct ModelRequest {
+    pub(super) endpoint: Endpoint,
+    pub(super) is_compressed: bool,
+    is_signed: bool,
+    /// Bedrock has it in the path, and not in the response.
+    pub(super) model: String,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Endpoint {
+    Completions,
+    /// It can run in the background.
+    Responses,
+    /// It generates nothing.
+    Free,
+    Upgrade,
+    Batch,
+    #[default]
+    Other,
+}
+
+impl ModelRequest {
+    /// `None` if it costs nothing, like reading a stored response.
+    pub fn of(headers: &Headers) -> Option<Self> {
+        let method = headers.single(":method").unwrap_or_default();
+        let is_upgrade = method == b"CONNECT" || headers.all("upgrade").next().is_some();
+        if !is_upgrade && !method.eq_ignore_ascii_case(b"POST") {
+            return None;
+        }
+        let uri = String::from_utf8_lossy(headers.single(":path").unwrap_or_default());
+        let (path, query) = uri.split_once('?').unwrap_or((&uri, ""));
+        let path = path.trim_end_matches('/').replace("%3A", ":").replace("%3a", ":");
+        let ends_with = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
+        let endpoint = match () {
+            () if is_upgrade => Endpoint::Upgrade,
+            () if ends_with(&["/completions"]) => Endpoint::Completions,
+            () if ends_with(&["/responses", "/interactions"]) => Endpoint::Responses,
+            () if ends_with(&FREE_PATHS) => Endpoint::Free,
+            () if ends_with(&BATCH_PATHS) => Endpoint::Batch,
+            () => Endpoint::Other,
+        };
+        let is_signed = headers.all("authorization").any(|value| value.starts_with(b"AWS4-"))
+            || query.contains("X-Amz-Signature=")
+            || SIGNATURES.iter().any(|name| headers.all(name).next().is_some());
+        let model = path.strip_prefix("/model/").and_then(|rest| rest.rsplit_once('/')).map_or("", |(model, _)| model);
+        let model = model[..model.floor_char_boundary(MODEL_BYTES_MAX)].to_owned();
+        Some(Self { endpoint, is_compressed: !headers.is_plain(), is_signed, model })
+    }
+
+    /// Why the binding does not admit it.
+    pub fn refusal(&self, options: &ModelUsage) -> Option<String> {
+        match self.endpoint {
+            _ if options.allows_unmetered => None,
+            Endpoint::Upgrade => Some(unmetered("an upgraded connection, such as a WebSocket,")),
+            Endpoint::Batch => Some(unmetered("a batch")),
+            _ => None,
+        }
+    }
+
+    /// Whether the node asks for the usage, if the body turns out to want a stream.
+    pub fn may_be_changed(&self, options: &ModelUsage) -> bool {
+        options.asks_for_usage && self.endpoint == Endpoint::Completions && !self.is_compressed && !self.is_signed
+    }
+
+    pub fn is_upgrade(&self) -> bool {
+        self.endpoint == Endpoint::Upgrade
+    }
+}
+
+pub(super) fn unmetered(what: &str) -> String {
+    format!(
+        "the tokens of {what} cannot be counted; send a plain or streamed request instead, or set allowUnmetered in the binding"
+    )
+}

@@ -1,0 +1,255 @@
+//! Makes a streamed completion report its usage: sets `stream_options.include_usage` in a request while that passes.
+//!
+//! The request may be too large to buffer, and `stream` may come last. So the client's `stream_options` are held back, and
+//! written before the closing brace. All other bytes pass in their order.
+
+use std::mem;
+
+use serde_json::{Map, Value, json};
+
+use crate::ext_proc::cost_reader::{JsonString, unescaped};
+use crate::ext_proc::editor::{Edit, Output};
+
+const OPTIONS: &str = "stream_options";
+/// A longer key is none of ours, even if all of it is escaped.
+const KEY_BYTES_MAX: usize = 96;
+/// Larger options pass unchanged.
+const OPTIONS_BYTES_MAX: usize = 1024;
+/// How `stream` is turned off. Backends take much else for true, such as `1` and `"yes"`.
+const FALSE: [&[u8]; 4] = [b":false", b":null", b":0", b":\"false\""];
+
+#[derive(Default)]
+pub struct UsageAsker {
+    part: Part,
+    /// Of the objects and arrays in the current member.
+    depth: u64,
+    string: Option<JsonString>,
+    /// The current key, or the current member if that has the options.
+    held: Vec<u8>,
+    /// The start of the member `stream` after its key, without whitespace.
+    stream_value: Vec<u8>,
+    /// The member with the client's options, if they do not ask for the usage.
+    options: Vec<u8>,
+    is_stream: bool,
+    asking: Asking,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Part {
+    #[default]
+    Start,
+    BeforeKey,
+    Key,
+    Value(Member),
+    /// The rest passes unchanged.
+    Rest,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Member {
+    Stream,
+    Options,
+    Other,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Asking {
+    #[default]
+    NotYet,
+    ByClient,
+    ByNode,
+    /// The node stops, so it could not remove the event.
+    Never,
+}
+
+impl Edit for UsageAsker {
+    fn feed(&mut self, mut data: &[u8], output: &mut Output) {
+        while let Some(&byte) = data.first() {
+            let used = match (self.part, self.string) {
+                (Part::Rest, _) => return output.push(data),
+                (Part::Key, Some(string)) => self.read_key(string, data, output),
+                (Part::Value(member), Some(string)) => {
+                    let used = self.read_string(string, data);
+                    self.pass(member, &data[..used], output);
+                    used
+                }
+                (Part::Value(member), None) => self.read_value(member, data, output),
+                _ => {
+                    self.read_outside_members(byte, output);
+                    1
+                }
+            };
+            data = &data[used..];
+        }
+    }
+
+    fn is_holding(&self) -> bool {
+        !self.held.is_empty() || !self.options.is_empty()
+    }
+
+    /// Options can be put back only between two members, so the rest of the request must pass first.
+    fn wind_down(&mut self) {
+        if self.asking != Asking::ByNode {
+            self.asking = Asking::Never;
+        }
+    }
+
+    fn end(&mut self, output: &mut Output) {
+        // Options that are still held belong to a body that is not JSON, or the client has repeated them.
+        self.options.clear();
+        output.push(&mem::take(&mut self.held));
+        self.part = Part::Rest;
+    }
+}
+
+impl UsageAsker {
+    /// Whether the response will have usage for which the client has not asked.
+    pub fn has_asked(&self) -> bool {
+        self.asking == Asking::ByNode
+    }
+
+    fn read_outside_members(&mut self, byte: u8, output: &mut Output) {
+        match (self.part, byte) {
+            (Part::Start, b'{') => self.part = Part::BeforeKey,
+            (Part::Start, _) if super::may_precede_json(byte) => {}
+            (Part::BeforeKey, b'"') => {
+                (self.part, self.string) = (Part::Key, Some(JsonString::default()));
+                return self.held.push(byte);
+            }
+            (Part::BeforeKey, _) if byte.is_ascii_whitespace() => {}
+            _ => self.end(output),
+        }
+        output.push(&[byte]);
+    }
+
+    /// Like the other methods that read, it returns how many bytes it has used.
+    fn read_string(&mut self, mut string: JsonString, data: &[u8]) -> usize {
+        let end = string.read(data, &mut 0);
+        self.string = end.is_none().then_some(string);
+        end.map_or(data.len(), |end| end + 1)
+    }
+
+    fn read_key(&mut self, string: JsonString, data: &[u8], output: &mut Output) -> usize {
+        let used = self.read_string(string, data);
+        let member = if self.held.len() + used > KEY_BYTES_MAX {
+            output.push(&mem::take(&mut self.held));
+            output.push(&data[..used]);
+            Member::Other
+        } else {
+            self.held.extend_from_slice(&data[..used]);
+            if self.string.is_some() {
+                return used;
+            }
+            match unescaped(&self.held[1..self.held.len() - 1]).as_deref() {
+                Some(OPTIONS) => Member::Options,
+                // Backends in Go ignore the case of keys.
+                Some(key) if key.eq_ignore_ascii_case("stream") => Member::Stream,
+                _ => Member::Other,
+            }
+        };
+        if member != Member::Options {
+            output.push(&mem::take(&mut self.held));
+        }
+        self.part = Part::Value(member);
+        used
+    }
+
+    fn read_value(&mut self, member: Member, data: &[u8], output: &mut Output) -> usize {
+        for (at, &byte) in data.iter().enumerate() {
+            match byte {
+                b',' | b'}' if self.depth == 0 => {
+                    self.pass(member, &data[..at], output);
+                    if self.part == Part::Rest {
+                        return at;
+                    }
+                    self.end_member(member, byte, output);
+                    return at + 1;
+                }
+                b'"' => {
+                    self.string = Some(JsonString::default());
+                    self.pass(member, &data[..=at], output);
+                    return at + 1;
+                }
+                b'{' | b'[' => self.depth += 1,
+                b'}' | b']' => self.depth = self.depth.saturating_sub(1),
+                _ => {}
+            }
+        }
+        self.pass(member, data, output);
+        data.len()
+    }
+
+    /// Takes a piece of a member after its key.
+    fn pass(&mut self, member: Member, piece: &[u8], output: &mut Output) {
+        match member {
+            Member::Options if self.held.len() + piece.len() <= OPTIONS_BYTES_MAX => {
+                return self.held.extend_from_slice(piece);
+            }
+            Member::Options => self.end(output),
+            Member::Stream => {
+                let space = KEY_BYTES_MAX - self.stream_value.len();
+                self.stream_value.extend(piece.iter().filter(|byte| !byte.is_ascii_whitespace()).take(space));
+            }
+            Member::Other => {}
+        }
+        output.push(piece);
+    }
+
+    /// `end` is the comma or the brace after it.
+    fn end_member(&mut self, member: Member, end: u8, output: &mut Output) {
+        let mut has_passed = true;
+        match member {
+            Member::Stream => self.is_stream |= !FALSE.contains(&&mem::take(&mut self.stream_value)[..]),
+            Member::Options => {
+                // Of repeated options the last ones count.
+                self.options = mem::take(&mut self.held);
+                has_passed =
+                    options_of(&self.options).is_some_and(|options| options.get("include_usage") == Some(&true.into()));
+                if self.asking != Asking::Never {
+                    self.asking = if has_passed { Asking::ByClient } else { Asking::NotYet };
+                }
+                if has_passed {
+                    output.push(&mem::take(&mut self.options));
+                }
+            }
+            Member::Other => {}
+        }
+        if end == b'}' {
+            return self.close(has_passed, output);
+        }
+        if has_passed {
+            output.push(b",");
+        } else {
+            output.note_change();
+        }
+        self.part = Part::BeforeKey;
+    }
+
+    fn close(&mut self, needs_comma: bool, output: &mut Output) {
+        let mut member = mem::take(&mut self.options);
+        if self.is_stream
+            && self.asking == Asking::NotYet
+            && let Some(mut options) = options_of(&member)
+        {
+            options.insert("include_usage".to_owned(), true.into());
+            (member, self.asking) = (format!("\"{OPTIONS}\":{}", json!(options)).into_bytes(), Asking::ByNode);
+        }
+        if !member.is_empty() {
+            output.note_change();
+            output.push(if needs_comma { &b","[..] } else { &[] });
+            output.push(&member);
+        }
+        output.push(b"}");
+        self.part = Part::Rest;
+    }
+}
+
+/// The options in a member, which may be empty. `None` if they are invalid, which is for the backend to say.
+fn options_of(member: &[u8]) -> Option<Map<String, Value>> {
+    let mut object: Map<String, Value> = serde_json::from_slice(&[b"{", member, b"}"].concat()).ok()?;
+    match object.remove(OPTIONS) {
+        Some(Value::Object(options)) => Some(options),
+        None | Some(Value::Null) => Some(Map::new()),
+        Some(_) => None,
+    }
+}
