@@ -287,6 +287,37 @@ tests:
       exp_annotations:
         summary: 25% of the responses have no readable cost, so clients are charged the whole reserve
         runbook_url: docs/guides/runbook.md#costs-cannot-be-read
+- name: a quarter of the calls of one binding is estimated, and a twentieth of those of another
+  interval: 1m
+  input_series:
+  - {series: 'quorate_model_calls_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", binding="shop/api", usage="estimated"}', values: '0+25x30'}
+  - {series: 'quorate_model_calls_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", binding="shop/api", usage="reported"}', values: '0+75x30'}
+  - {series: 'quorate_model_calls_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", binding="shop/calm", usage="estimated"}', values: '0+500x30'}
+  - {series: 'quorate_model_calls_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", binding="shop/calm", usage="reported"}', values: '0+9500x30'}
+  alert_rule_test:
+  - {eval_time: 14m, alertname: QuorateTokensEstimated, exp_alerts: []}
+  - eval_time: 18m
+    alertname: QuorateTokensEstimated
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, binding: shop/api, severity: warning}
+      exp_annotations:
+        summary: 25% of the calls of the binding shop/api end without their usage, so their tokens are estimated
+        runbook_url: docs/guides/runbook.md#tokens-are-estimated
+- name: a filter has a wrong setting for 20 minutes, and another for one
+  interval: 1m
+  input_series:
+  - {series: 'quorate_ext_proc_misconfigured_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", setting="observability_mode"}', values: '0+50x20 1000x20'}
+  - {series: 'quorate_ext_proc_misconfigured_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", setting="body_mode"}', values: '0x2 5x40'}
+  alert_rule_test:
+  - {eval_time: 5m, alertname: QuorateGatewayMisconfigured, exp_alerts: []}
+  - eval_time: 8m
+    alertname: QuorateGatewayMisconfigured
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, setting: observability_mode, severity: critical}
+      exp_annotations:
+        summary: a filter of Envoy has the setting observability_mode, with which its binding cannot work
+        runbook_url: docs/guides/runbook.md#envoys-filter-is-misconfigured
+  - {eval_time: 24m, alertname: QuorateGatewayMisconfigured, exp_alerts: []}
 - name: gateways use an unknown and a deleted binding for 20 minutes, and others do so in one minute
   interval: 1m
   input_series:

@@ -148,7 +148,7 @@ groups:
     annotations:
       summary: 'the domain {{ $labels.domain }} forgets the id of a report after {{ $value | humanizeDuration }}, so a later retry is billed twice'
       runbook_url: docs/guides/runbook.md#report-ids-are-forgotten-early
-  # Some responses have no cost, such as those to HEAD. A wrong pointer affects all of its binding.
+  # Some responses have no cost, such as those to uploads. A wrong pointer affects all of its binding.
   - alert: QuorateCostsUnreadable
     expr: |
       sum by (namespace, app_kubernetes_io_instance) (rate(quorate_ext_proc_settlements_total{cost="unreadable"}[10m]))
@@ -158,6 +158,23 @@ groups:
     annotations:
       summary: '{{ $value | humanizePercentage }} of the responses have no readable cost, so clients are charged the whole reserve'
       runbook_url: docs/guides/runbook.md#costs-cannot-be-read
+  # Some clients always cancel.
+  - alert: QuorateTokensEstimated
+    expr: |
+      sum by (namespace, app_kubernetes_io_instance, binding) (rate(quorate_model_calls_total{usage="estimated"}[10m]))
+        / sum by (namespace, app_kubernetes_io_instance, binding) (rate(quorate_model_calls_total[10m])) > 0.1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value | humanizePercentage }} of the calls of the binding {{ $labels.binding }} end without their usage, so their tokens are estimated'
+      runbook_url: docs/guides/runbook.md#tokens-are-estimated
+  - alert: QuorateGatewayMisconfigured
+    expr: sum by (namespace, app_kubernetes_io_instance, setting) (rate(quorate_ext_proc_misconfigured_total[3m])) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: 'a filter of Envoy has the setting {{ $labels.setting }}, with which its binding cannot work'
+      runbook_url: docs/guides/runbook.md#envoys-filter-is-misconfigured
   # A person who tries a few requests fires neither of these two.
   - alert: QuorateBindingUnknown
     expr: sum by (namespace, app_kubernetes_io_instance, door) (rate(quorate_uncounted_requests_total{reason="unknown_binding"}[3m])) > 0
