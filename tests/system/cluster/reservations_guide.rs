@@ -1,4 +1,4 @@
-//! Runs docs/guides/token-budgets.md, and checks what it says about the next call.
+//! Runs docs/guides/reservations.md, and checks what it says about the next call.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use crate::price_list::Guide;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_the_guide_print_what_it_shows() {
-    let mut guide = Guide::start("docs/guides/token-budgets.md").await;
+    let mut guide = Guide::start("docs/guides/reservations.md").await;
     // So that no window ends on a busy host. The outputs are compared without the seconds until a reset.
     let policies = guide.cluster.dir().join("llm.yaml");
     std::fs::write(&policies, std::fs::read_to_string(&policies).unwrap().replace("window: 1m", "window: 1h")).unwrap();
