@@ -24,7 +24,7 @@ TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 .PHONY: help build run dist images test test-faults test-doors test-python test-go test-typescript test-clients \
 	test-first-run test-dist fuzz simulate audit bench bench-durations generate kubernetes-up kubernetes-down test-alerts \
 	test-page test-upgrade test-kubernetes smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway \
-	docs check lint verify advisories instructions fix
+	test-model-server docs check lint verify advisories instructions fix
 
 help: ## List all targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -61,6 +61,10 @@ test-periods: ## Compare the periods of calendar limits with Python's zoneinfo
 
 test-doors: ## Test the APIs behind a real Envoy, nginx, Traefik and k6, which it downloads
 	CARGO="$(CARGO)" tests/doors.sh
+
+test-model-server: ## Compare accounts with the counts of a real model server behind Envoy; downloads it and a small model
+	tests/tools.sh model
+	CARGO="$(CARGO)" tests/doors.sh --ignored real_model_server
 
 test-redis: ## Test the Redis protocol next to a real Redis, with its clients and envoyproxy/ratelimit, which it installs
 	CARGO="$(CARGO)" tests/redis.sh
@@ -142,7 +146,7 @@ bench: ## Measure the performance in about an hour; an estimate: RUNS=1 SECONDS=
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
 	$(if $(filter peers library times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
 	$(if $(filter operator restart,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
-	$(if $(filter bindings,$(or $(ONLY),bindings)),@tests/tools.sh doors)
+	$(if $(filter bindings models,$(or $(ONLY),bindings)),@tests/tools.sh doors)
 	$(if $(filter previous,$(or $(ONLY),previous)),@CARGO="$(CARGO)" PREVIOUS=$(BENCH_PREVIOUS) tests/previous-release.sh --optimized >/dev/null)
 	@echo "== building the program and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
 groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit redis
-  staticcheck tsc typescript-client)
+  staticcheck tsc typescript-client model)
 
 fail() {
   echo "tests/tools.sh: $*" >&2
@@ -191,6 +191,17 @@ redis_frameworks() {
   echo "${wanted[*]}" >"$folder/installed"
 }
 
+# The SDKs for tests/system/doors/ext_proc/sdks.py. How they retry and what they send changes between releases.
+model_sdks() {
+  local wanted=(openai==3.76.1 anthropic==2.25.0) folder=$tools/model-sdks
+  [[ $(cat "$folder/installed" 2>/dev/null) != "${wanted[*]}" ]] || return 0
+  echo "== fetching ${wanted[*]}"
+  python3 -m pip --version >/dev/null 2>&1 || debian pip3=python3-pip
+  rm -rf "$folder"
+  python3 -m pip install --quiet --target "$folder" "${wanted[@]}"
+  echo "${wanted[*]}" >"$folder/installed"
+}
+
 install_group() {
   # The newest that runs on both versions of cgroups and on Debian's containerd 1.6.
   local kubernetes=1.34.3
@@ -222,7 +233,10 @@ install_group() {
     debian '/usr/lib/*/libcrypt.so.1=libcrypt1' '/usr/lib/*/libpcre2-8.so.0=libpcre2-8-0' '/usr/lib/*/libssl.so.3=libssl3'
     unpack nginx usr/sbin/nginx
     conda doors traefik=3.7.1 k6=1.2.3 -- traefik k6
+    model_sdks
     ;;
+  # The options and responses of `transformers serve` change between releases. PyTorch without MKL or CUDA is the smallest.
+  model) conda model transformers=5.17.0 'pytorch=*=cpu_generic*' python=3.12 accelerate fastapi uvicorn openai -- transformers ;;
   ratelimit) ratelimit ;;
   redis)
     debian redis-server=redis-server redis-cli=redis-tools

@@ -142,6 +142,7 @@ const ALONE: &[Scenario] = &scenarios![
 /// These share one installation of Envoy Gateway, and its proxies.
 const WITH_ENVOY_GATEWAY: &[Scenario] = &scenarios![
     envoy_gateway::guide_limits_each_claim_exactly_and_changes_no_object_of_the_user needs "images of Envoy Gateway",
+    envoy_gateway::guide_gives_each_api_key_a_budget_in_dollars needs "images of Envoy Gateway",
     envoy_gateway::cluster_of_another_namespace_gets_a_grant_and_admits_the_proxies needs "the firewall of its nodes",
     envoy_gateway::conflicts_are_reported_and_the_pasted_entry_is_enforced needs "images of Envoy Gateway",
     envoy_gateway::rolling_restart_under_load_fails_no_request needs "images of Envoy Gateway",

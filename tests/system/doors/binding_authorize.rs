@@ -178,3 +178,32 @@ fn recipes_with_and_without_a_binding_differ_only_in_their_url() {
     assert_eq!(settings("nginx-binding.conf"), settings("nginx-403.conf"));
     assert_eq!(settings("traefik-binding.yaml"), settings("traefik.yaml"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_gateways_charge_a_constant_cost_by_a_digest_and_a_dropped_header_is_reported() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    let policy = json!({
+        "apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaPolicy", "metadata": {"name": "credits"},
+        "spec": {
+            "domain": "edge",
+            "countBy": ["secret"],
+            "limits": [{"name": "only", "algorithm": "FixedWindow", "limit": 14, "window": "1h", "unit": "credits"}],
+        },
+    });
+    cluster.node(0).admin_client().put_policy(&policy).await.unwrap();
+    let more = "  - {key: secret, from: HeaderDigest, name: X-Client-Id}\n  - {key: dropped, from: Header, name: team_id}\n  \
+                costs: [{unit: credits, from: Constant, value: 5}]\n";
+    put_binding(&cluster, more).await;
+    let backend = Backend::start(&cluster).await;
+    let [nginx, traefik] = gateways(&cluster, &backend).await;
+    let metric = r#"quorate_missing_keys_total{binding="default/web",key="dropped"}"#;
+    let missing = async || cluster.node(0).client().metric(metric).await.unwrap();
+    // Traefik was started with a request.
+    let before = missing().await;
+    for (gateway, key, status) in [(&nginx, "a", 200), (&traefik, "a", 200), (&nginx, "a", 429), (&traefik, "b", 200)] {
+        let mut client = gateway.client(key).header("team_id", b"search");
+        assert_eq!(client.get("/").await.unwrap().status, status, "{key}");
+    }
+    assert_eq!(missing().await - before, 4, "neither recipe forwards it");
+    assert!(cluster.node(0).log().contains("nginx drops names with an underscore"));
+}

@@ -1,4 +1,4 @@
-//! Bindings need all members to run 0.4.0 or later.
+//! Bindings need all members to run 0.4.0 or later, and their newer sources 0.5.0.
 
 use hyper::Method;
 use quorate_harness::client::{HttpResponse, limit, policy};
@@ -79,5 +79,41 @@ async fn from_0_3_bindings_wait_for_all_members() {
         authorize(node).await.expect_status(200);
     }
     assert_eq!(quota(old).await, (99, 96));
+    assert_equal_states(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn from_0_4_new_sources_wait_for_all_members() {
+    let cluster = dated_cluster(old_nodes(), &[daily(10)]).await;
+    let (new, old) = (cluster.node(0), cluster.node(2));
+    upgrade(new).await;
+    let [(.., released), ..] = changes();
+    let with = |field: &str, entry: Value| {
+        let mut binding: Value = serde_json::from_str(&released).unwrap();
+        binding["spec"][field] = json!([entry]);
+        let set = json!({"policies": [daily(99)], "bindings": [binding]});
+        [(Method::PUT, PATH, binding.to_string()), (Method::POST, "/v1/policies:apply", set.to_string())]
+    };
+    let newer = [
+        with("keys", json!({"key": "client_id", "from": "HeaderDigest", "name": "Authorization"})),
+        with("costs", json!({"unit": "credits", "from": "Constant", "value": 5})),
+        with("costs", json!({"unit": "tokens", "reserve": 4000, "from": "ModelUsage"})),
+    ];
+    for change in newer.concat() {
+        let refused = send(new, change.clone()).await.expect_status(503).text();
+        assert!(refused.contains("bindings") && refused.contains("upgrade all members"), "{refused}");
+        send(old, change).await.expect_status(400);
+    }
+    send(new, (Method::PUT, PATH, released.clone())).await.expect_status(200);
+    assert_eq!(quota(old).await, (10, 10), "no refused set has changed its policy");
+    assert_equal_states(&cluster).await;
+
+    for node in &cluster.nodes()[1..] {
+        upgrade(node).await;
+    }
+    wait_for_level(cluster.nodes(), LATEST).await;
+    for change in newer.concat() {
+        send(old, change).await.expect_status(200);
+    }
     assert_equal_states(&cluster).await;
 }

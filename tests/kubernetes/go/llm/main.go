@@ -5,10 +5,12 @@
 //	/open     responds with the number of streams that wait for /finish
 //	/finish   ends them
 //
+// /v1/chat/completions streams a call of 1,130 tokens instead, and reports them only if the request asks for that.
 // Any other path responds with JSON.
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"log"
 	"net/http"
@@ -44,6 +46,7 @@ func main() {
 			<-end
 		})
 	})
+	http.HandleFunc("/v1/chat/completions", complete)
 	http.HandleFunc("/open", func(response http.ResponseWriter, _ *http.Request) {
 		mutex.Lock()
 		defer mutex.Unlock()
@@ -68,4 +71,21 @@ func stream(response http.ResponseWriter, wait func()) {
 	response.(http.Flusher).Flush()
 	wait()
 	fmt.Fprint(response, "data: "+usage+"\n\ndata: [DONE]\n\n")
+}
+
+func complete(response http.ResponseWriter, request *http.Request) {
+	var call struct {
+		Model   string
+		Options map[string]bool `json:"stream_options"`
+	}
+	if err := json.NewDecoder(request.Body).Decode(&call); err != nil {
+		http.Error(response, err.Error(), http.StatusBadRequest)
+		return
+	}
+	response.Header().Set("Content-Type", "text/event-stream")
+	fmt.Fprintf(response, `data: {"model":%q,"choices":[{"delta":{"content":"Hello"}}]}`+"\n\n", call.Model)
+	if call.Options["include_usage"] {
+		fmt.Fprint(response, `data: {"choices":[],"usage":{"prompt_tokens":1000,"completion_tokens":130}}`+"\n\n")
+	}
+	fmt.Fprint(response, "data: [DONE]\n\n")
 }

@@ -1,18 +1,21 @@
-//! Runs the guide "Limit a route" with two proxies.
+//! Runs the guides "Limit a route" and "Token budgets" with two proxies.
 
 use std::collections::BTreeMap;
 
+use quorate_client::hashed_key;
 use quorate_harness::files::repository_path;
 use quorate_harness::readme::{self, ReadmeCommand};
 use quorate_kubernetes_tests::commands::kubectl;
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::Lab;
 use quorate_kubernetes_tests::objects::cluster;
+use serde_json::json;
 
 use super::installation::{NAMESPACE, TIMEOUT};
 use super::shop::{GUIDE, Shop, TOKENS, by_claim, token, with_costs, yearly_policy};
 use crate::shell::{Shell, blocks_in, commands_in};
 
+const TOKEN_BUDGETS: &str = "docs/guides/token-budgets.md";
 const API: (&str, &str) = ("QuotaBinding", "api");
 
 pub async fn guide_limits_each_claim_exactly_and_changes_no_object_of_the_user(lab: &Lab) {
@@ -61,6 +64,25 @@ pub async fn guide_limits_each_claim_exactly_and_changes_no_object_of_the_user(l
     assert_eq!((objects_of_the_user(), namespace.pod_uids("edge").await), before);
 }
 
+pub async fn guide_gives_each_api_key_a_budget_in_dollars(lab: &Lab) {
+    let shop = Shop::open(lab, "shop", &[]).await;
+    shop.namespace.create_cluster(TIMEOUT, 1).await;
+    let shell = Shell::new(&shop.namespace);
+    for (heading, file) in [("## Write the budget", "budget.yaml"), ("## On Kubernetes", "route.yaml")] {
+        let [yaml] = blocks_in(TOKEN_BUDGETS, heading, "yaml");
+        std::fs::write(shell.0.path().join(file), yaml).unwrap();
+    }
+    let alice = hashed_key("sk-alice");
+    run_commands(&shop, &shell, (TOKEN_BUDGETS, "## On Kubernetes"), ("budget", &alice)).await;
+
+    // Envoy Gateway buffers far less than this.
+    let call = json!({"model": "small-1", "messages": ["word".repeat(1 << 20)], "stream": true});
+    let response =
+        shop.clients("api", "sk-bob", 1)[0].post("/v1/chat/completions", &call).await.unwrap().expect_status(200);
+    assert!(response.text().ends_with("[DONE]\n\n") && !response.text().contains("usage"), "{}", response.text());
+    assert_eq!(shop.used("budget", &hashed_key("sk-bob"), "monthly").await, 510);
+}
+
 pub async fn guide_secures_the_cluster(lab: &Lab) {
     let shop = Shop::open(lab, "shop", &["api"]).await;
     let (namespace, shell) = (&shop.namespace, Shell::new(&shop.namespace));
@@ -91,13 +113,18 @@ async fn follow(shop: &Shop<'_>, shell: &Shell, heading: &str, file: Option<&str
         let [yaml] = blocks_in(GUIDE, heading, "yaml");
         std::fs::write(shell.0.path().join(file), yaml).unwrap();
     }
+    run_commands(shop, shell, (GUIDE, heading), ("tokens", "umbrella")).await;
+}
+
+/// A command that shows accounts waits until this policy has settled the requests of this client.
+async fn run_commands(shop: &Shop<'_>, shell: &Shell, (guide, heading): (&str, &str), (policy, client): (&str, &str)) {
     // In place of DNS and a load balancer.
     std::fs::write(shell.0.path().join(".curlrc"), format!("connect-to = \"::{}\"\nnoproxy = *\n", shop.proxies[0]))
         .unwrap();
     let variables = format!("export CURL_HOME=. ACME={} UMBRELLA={}", token("acme", "free"), token("umbrella", "pro"));
-    for ReadmeCommand { command, output } in readme::commands_with_output(&repository_path(GUIDE), heading) {
+    for ReadmeCommand { command, output } in readme::commands_with_output(&repository_path(guide), heading) {
         if command.starts_with("kubectl quorate accounts") {
-            shop.used("tokens", "umbrella", "monthly").await;
+            shop.used(policy, client, "monthly").await;
         }
         let printed = shell.run(&format!("{variables}\n{command}"));
         assert_eq!(without_times(&printed), without_times(&output.join("\n")), "{command}");

@@ -14,7 +14,10 @@ pub use failures::{
     killed_leader_admits_none_over_the_limit_and_cuts_only_its_streams, rolling_restart_under_load_fails_no_request,
     without_a_node_only_a_binding_that_fails_open_admits,
 };
-pub use guide::{guide_limits_each_claim_exactly_and_changes_no_object_of_the_user, guide_secures_the_cluster};
+pub use guide::{
+    guide_gives_each_api_key_a_budget_in_dollars, guide_limits_each_claim_exactly_and_changes_no_object_of_the_user,
+    guide_secures_the_cluster,
+};
 pub use other_namespace::cluster_of_another_namespace_gets_a_grant_and_admits_the_proxies;
 pub use without_redis::global_limit_is_enforced_without_redis_across_a_crash;
 

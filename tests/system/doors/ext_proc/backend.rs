@@ -1,8 +1,8 @@
 //! A service behind Envoy whose responses have costs, and end when the test says so.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
@@ -33,11 +33,17 @@ pub struct Model {
     requests: AtomicU64,
     /// Responses wait for their own name, or for `all`.
     finished: watch::Sender<Vec<String>>,
+    /// The body of the last call to a model.
+    pub last_call: Mutex<Bytes>,
 }
 
 impl Model {
     pub fn new() -> Arc<Self> {
-        Arc::new(Self { requests: AtomicU64::new(0), finished: watch::Sender::new(Vec::new()) })
+        Arc::new(Self {
+            requests: AtomicU64::new(0),
+            finished: watch::Sender::new(Vec::new()),
+            last_call: Mutex::default(),
+        })
     }
 
     pub fn routes(self: &Arc<Self>) -> Router {
@@ -54,7 +60,7 @@ impl Model {
         self.finished.send_modify(|names| names.push(name.to_owned()));
     }
 
-    fn until_finished(&self, name: &str) -> impl Future<Output = ()> + use<> {
+    pub fn until_finished(&self, name: &str) -> impl Future<Output = ()> + use<> {
         let (mut finished, name) = (self.finished.subscribe(), name.to_owned());
         async move { drop(finished.wait_for(|names| names.iter().any(|it| *it == name || it == "all")).await) }
     }
@@ -65,6 +71,24 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
     let path = request.uri().path().to_owned();
     let status = |text: &str| text.parse::<StatusCode>().unwrap();
     match path.split('/').skip(1).collect::<Vec<_>>()[..] {
+        ["v1", ..] => super::providers::respond(&model, request).await,
+        ["replay", kind, subtype] => {
+            let content_type = [("content-type", format!("{kind}/{subtype}"))];
+            let bytes = stream::iter(request.into_body().collect().await.unwrap().to_bytes()).then(async |byte| {
+                tokio::task::yield_now().await;
+                Ok::<_, Infallible>(vec![byte])
+            });
+            (content_type, Body::from_stream(bytes)).into_response()
+        }
+        ["grpc", code, tokens] => {
+            let fields = [("grpc-status", code), ("x-tokens", tokens)];
+            let trailers = fields.map(|(name, value)| (HeaderName::from_static(name), value.parse().unwrap()));
+            let body = Full::new(Bytes::from_static(&[0; 5]))
+                .with_trailers(std::future::ready(Some(Ok(trailers.into_iter().collect()))));
+            let body = Body::new(http_body_util::StreamBody::new(http_body_util::BodyStream::new(body)));
+            ([("content-type", "application/grpc")], body).into_response()
+        }
+        ["grpc", code] => [("content-type", "application/grpc"), ("grpc-status", code)].into_response(),
         ["events", name] => {
             let last = stream::once(model.until_finished(name)).flat_map(|()| stream::iter(LAST_EVENTS));
             events(stream::iter([FIRST_EVENT]).chain(last).map(Bytes::from))
@@ -81,6 +105,10 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
             let event = format!("data: {{\"usage\":{{\"total_tokens\":{tokens}}}}}\n\n");
             events(stream::iter([event.into()]).chain(stream::pending()))
         }
+        ["cut", tokens] => {
+            let event = format!("data: {{\"usage\":{{\"total_tokens\":{tokens}}}}}\n\ndata: {{\"text\":\"he");
+            events(stream::iter([event.into()]).chain(stream::pending()))
+        }
         ["lingering"] => events(stream::iter(LAST_EVENTS).map(Bytes::from).chain(stream::pending())),
         ["silent"] => std::future::pending().await,
         ["without-cost", code] => (status(code), r#"{"error":"none"}"#).into_response(),
@@ -88,7 +116,10 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
         ["empty", code] => status(code).into_response(),
         ["header", tokens] => ([("x-tokens", tokens)], "hello").into_response(),
         ["gzip"] => (GZIP, USAGE).into_response(),
-        ["negotiated"] if request.headers().contains_key("accept-encoding") => (GZIP, USAGE).into_response(),
+        // Without the header, any coding is acceptable.
+        ["negotiated"] if request.headers().get("accept-encoding").is_none_or(|coding| coding != "identity") => {
+            (GZIP, USAGE).into_response()
+        }
         ["trailers"] => {
             let trailers = HeaderMap::from_iter([(HeaderName::from_static("x-end"), HeaderValue::from_static("yes"))]);
             let body = Full::new(Bytes::from(USAGE)).with_trailers(std::future::ready(Some(Ok(trailers))));
@@ -113,6 +144,6 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
     }
 }
 
-fn events(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response {
+pub fn events(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response {
     ([("content-type", "text/event-stream")], Body::from_stream(chunks.map(Ok::<_, Infallible>))).into_response()
 }

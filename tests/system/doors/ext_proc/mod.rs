@@ -3,8 +3,15 @@
 mod backend;
 mod bounds;
 mod costs;
+mod denials;
 mod failures;
+mod filter_settings;
+mod keys;
+mod models;
+mod providers;
 mod requests;
 mod scene;
+mod sdks;
 mod security;
 mod slots;
+mod token_budgets;

@@ -1,14 +1,16 @@
 //! Nodes with the policy `default/p` and the binding `default/api` in files, Envoy in front of them, and its clients.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Empty};
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::client::conn::{http1, http2};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use quorate_client::hashed_key;
 use quorate_harness::accounts::{account_policy, periods};
 use quorate_harness::client::{Client, HttpResponse};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually};
@@ -22,10 +24,12 @@ use tokio::time::timeout;
 use super::backend::{FIRST_EVENT, LAST_EVENTS, Model};
 
 pub const RESERVE: u64 = 400;
+pub const MODEL_RESERVE: u64 = 4000;
 const SECRET: &[u8] = b"the key of the issuer in these tests";
 
 /// Changes to the recipe.
 pub const NAMED_BINDING: &str = "initial_metadata: [{key: x-quorate-binding, value: default/api}]";
+const PATIENT: (&str, &str) = ("message_timeout: 4s", "message_timeout: 11s");
 /// An error of the stream would let a request pass uncounted.
 pub const FAIL_OPEN: (&str, &str) = ("failure_mode_allow: false", "failure_mode_allow: true");
 pub const HTTP2_BACKEND: (&str, &str) = (
@@ -96,6 +100,40 @@ impl Scene {
         Self { envoy: envoy(&cluster, 0, &backend, changes).await, model, backend, cluster }
     }
 
+    /// One node behind the recipe for token budgets. The binding counts the tokens of models by the digest of an API key.
+    pub async fn for_models(tokens: u64, fields: &Value, changes: &[(&str, &str)]) -> Self {
+        let mut binding = binding(&json!({
+            "keys": [{"key": "client_id", "from": "HeaderDigest", "name": "Authorization"}],
+            "costs": [{"unit": "tokens", "reserve": MODEL_RESERVE, "from": "ModelUsage"}],
+        }));
+        binding["spec"].as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        let policy = account_policy(&monthly(100_000, tokens).into(), &[]);
+        let cluster = with_files(ClusterBuilder::new(1).under_load(), &[policy, binding]).await;
+        cluster.start_nodes(..).await;
+        date(cluster.node(0)).await;
+        Self::with_api_keys(cluster, changes).await
+    }
+
+    /// Starts the backend, and Envoy with the recipe for token budgets.
+    pub async fn with_api_keys(cluster: Cluster, changes: &[(&str, &str)]) -> Self {
+        let model = Model::new();
+        let backend = Backend::serving(&cluster, model.routes()).await;
+        let (nodes, changes) = ([cluster.node(0).grpc()], [&[PATIENT], changes].concat());
+        let envoy = Gateway::envoy(&cluster, 0, "envoy-token-budget.yaml", &backend, &nodes, &changes).await;
+        Self { envoy, model, backend, cluster }
+    }
+
+    pub fn with_key(&self, key: &str) -> Client {
+        Client::new(self.envoy.address)
+            .with_timeout(TIMEOUT)
+            .header("authorization", format!("Bearer {key}").as_bytes())
+    }
+
+    /// The tokens in the account of an API key, once it has no reservation.
+    pub async fn tokens_of(&self, key: &str) -> u64 {
+        self.used(&hashed_key(key)).await.1
+    }
+
     pub fn node(&self) -> &Node {
         self.cluster.nodes().iter().find(|node| node.is_running()).unwrap()
     }
@@ -109,14 +147,20 @@ impl Scene {
     }
 
     /// Sends a request on a new connection, and returns with the response's headers. Dropping the response closes it.
-    pub async fn open(&self, request: Request<Empty<Bytes>>) -> Response<Incoming> {
+    pub async fn open(
+        &self,
+        request: Request<impl Body<Data = Bytes, Error = Infallible> + Send + 'static>,
+    ) -> Response<Incoming> {
         let stream = TokioIo::new(TcpStream::connect(self.envoy.address).await.unwrap());
         let (mut sender, connection) = http1::handshake(stream).await.unwrap();
         tokio::spawn(connection.with_upgrades());
         timeout(TIMEOUT, sender.send_request(request)).await.unwrap().unwrap()
     }
 
-    pub async fn connect_http2(&self) -> http2::SendRequest<Empty<Bytes>> {
+    pub async fn connect_http2<B>(&self) -> http2::SendRequest<B>
+    where
+        B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static,
+    {
         let stream = TokioIo::new(TcpStream::connect(self.envoy.address).await.unwrap());
         let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
         tokio::spawn(connection);
@@ -194,7 +238,7 @@ pub async fn envoy(cluster: &Cluster, number: u8, backend: &Backend, changes: &[
     let keys = cluster.dir().join("jwks.json");
     let key = json!({"kty": "oct", "alg": "HS256", "k": BASE64_URL_SAFE_NO_PAD.encode(SECRET)});
     std::fs::write(&keys, json!({"keys": [key]}).to_string()).unwrap();
-    let own = [("/etc/envoy/jwks.json", keys.to_str().unwrap()), ("message_timeout: 4s", "message_timeout: 11s")];
+    let own = [("/etc/envoy/jwks.json", keys.to_str().unwrap()), PATIENT];
     let nodes: Vec<_> = cluster.nodes().iter().map(Node::grpc).collect();
     Gateway::envoy(cluster, number, "envoy-ext-proc.yaml", backend, &nodes, &[&own, changes].concat()).await
 }
@@ -206,6 +250,11 @@ pub fn client(envoy: &Gateway, claims: Value) -> Client {
 pub fn request(org: &str, uri: &str) -> Request<Empty<Bytes>> {
     let request = Request::get(uri).header("host", "envoy").header("authorization", bearer(json!({"org": org})));
     request.body(Empty::new()).unwrap()
+}
+
+pub fn grpc_request(org: &str, path: &str) -> Request<Empty<Bytes>> {
+    let request = Request::post(format!("http://envoy{path}")).header("authorization", bearer(json!({"org": org})));
+    request.header("content-type", "application/grpc").header("te", "trailers").body(Empty::new()).unwrap()
 }
 
 pub fn uncounted(reason: &str) -> String {

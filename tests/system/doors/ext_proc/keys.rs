@@ -1,0 +1,74 @@
+//! Keys from secret headers and nested claims, and keys that never arrive.
+
+use std::path::Path;
+
+use quorate_client::hashed_key;
+use quorate_harness::client::Client;
+use serde_json::json;
+
+use super::providers::SMALL;
+use super::scene::{Scene, client, monthly};
+
+/// The contents of all files below a folder.
+fn contents(folder: &Path) -> Vec<u8> {
+    let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .flat_map(|path| if path.is_dir() { contents(&path) } else { std::fs::read(path).unwrap_or_default() })
+        .collect()
+}
+
+fn contains(bytes: &[u8], text: &str) -> bool {
+    bytes.windows(text.len()).any(|part| part == text.as_bytes())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn secret_has_one_account_however_it_is_sent_and_shows_nowhere() {
+    const SECRET: &str = "sk-very-secret";
+    let scene = Scene::for_models(100_000, &json!({}), &[]).await;
+    let (key, call) = (SECRET.repeat(50), json!({"model": "small"}));
+    for scheme in ["Bearer ", "bearer  ", ""] {
+        let mut client = Client::new(scene.envoy.address).header("authorization", format!("{scheme}{key}").as_bytes());
+        client.post("/v1/messages", &call).await.unwrap().expect_status(200);
+    }
+    assert_eq!(scene.tokens_of(&key).await, 3 * SMALL);
+
+    let (digest, mut admin) = (hashed_key(&key), scene.node().admin_client());
+    let explained = format!("/v1/explain?binding=default/api&client_id={digest}");
+    let mut shown = Vec::new();
+    for path in ["/v1/accounts/default/p", "/v1/backup", &explained] {
+        let body = admin.get(path).await.unwrap().expect_status(200).body;
+        assert!(path == "/v1/backup" || contains(&body, &digest), "{path}");
+        shown.extend(body);
+    }
+    shown.extend(admin.get(&explained.replace(&digest, SECRET)).await.unwrap().expect_status(400).body);
+    for path in ["/v1/usage", "/metrics"] {
+        shown.extend(scene.node().client().get(path).await.unwrap().expect_status(200).body);
+    }
+    let stored = contents(scene.node().data_dir());
+    assert!(contains(&stored, "client_id"), "the files are not read");
+    for (what, bytes) in [("a response", shown), ("a data file", stored), ("the log", scene.node().log().into_bytes())]
+    {
+        assert!(!contains(&bytes, SECRET), "{what} has the secret");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pointer_reaches_a_claim_below_a_url_and_a_missing_header_is_reported() {
+    let keys = json!([
+        {"key": "client_id", "from": "Claim", "name": "/https:~1~1example.test~1claims/org_id"},
+        {"key": "team", "from": "Header", "name": "X-Team"},
+    ]);
+    let scene = Scene::start(monthly(100, 2000), &json!({"keys": keys}), &[]).await;
+    let acme = || client(&scene.envoy, json!({"https://example.test/claims": {"org_id": "acme"}}));
+    for mut client in [acme(), acme(), acme().header("x-team", b"search")] {
+        client.get("/").await.unwrap().expect_status(200);
+    }
+    assert_eq!(scene.used("acme").await.0, 3);
+    scene.expect_metric(r#"quorate_missing_keys_total{binding="default/api",key="team"}"#, 2).await;
+    let log = scene.node().log();
+    assert_eq!(
+        log.lines().filter(|line| line.contains("no header of this name") && line.contains("x-team")).count(),
+        1,
+        "{log}"
+    );
+}
