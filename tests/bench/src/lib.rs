@@ -49,6 +49,7 @@ mod library;
 mod lists;
 mod locks;
 mod memory;
+mod models;
 mod neighbours;
 mod operator;
 mod overrides;
@@ -147,6 +148,8 @@ pub enum Part {
     Reports,
     /// Decisions through Envoy, which must be installed: with a binding, next to the rate limit service.
     Bindings,
+    /// Streamed calls to a model through Envoy: with `ModelUsage`, next to `ResponseJson`.
+    Models,
     /// The operator with many clusters and many policies; etcd and kube-apiserver must be installed.
     Operator,
     /// A restart of the operator with many `QuotaOverrides`; it needs the same.
@@ -183,6 +186,7 @@ impl Part {
             Self::Accounts => accounts::measure(options, sizes.accounts).await,
             Self::Reports => accounts::reports::measure(sizes.reports).await,
             Self::Bindings => bindings::measure(options).await,
+            Self::Models => models::measure(options).await,
             Self::Operator => {
                 let mut figures = operator::many_clusters(sizes.operator).await?;
                 figures.extend(operator::many_policies(sizes.operator).await?);
