@@ -236,7 +236,7 @@ install_group() {
     model_sdks
     ;;
   # The options and responses of `transformers serve` change between releases. PyTorch without MKL or CUDA is the smallest.
-  model) conda model transformers=5.17.0 'pytorch=*=cpu_generic*' python=3.12 accelerate fastapi uvicorn openai -- transformers ;;
+  model) conda model transformers=5.17.0 'pytorch=*=cpu_generic*' python=3.12 accelerate fastapi uvicorn openai requests -- transformers ;;
   ratelimit) ratelimit ;;
   redis)
     debian redis-server=redis-server redis-cli=redis-tools

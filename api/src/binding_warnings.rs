@@ -9,6 +9,8 @@ use crate::error::{FieldError, quoted};
 use crate::http::policy_ref;
 use crate::warnings::{odd_key, odd_value};
 
+const DIGEST: &str = "is a digest: the first 32 hex digits of the SHA-256 of the secret, in lower case";
+
 /// Request headers that usually have a secret.
 const SECRET_HEADERS: [&str; 11] = [
     "api-key",
@@ -141,8 +143,9 @@ pub(crate) fn policy_warnings<'a>(
             mistake: FieldError::new("spec.keys", message),
         }];
     }
-    let without_key =
-        policy_that_never_applies(binding, &in_domain).or_else(|| override_without_key(binding, &matching));
+    let without_key = policy_that_never_applies(binding, &in_domain)
+        .or_else(|| override_without_key(binding, &matching))
+        .or_else(|| override_with_secret(binding, &matching));
     without_key.into_iter().map(BindingWarning::from).chain(cost_warnings(binding, &matching)).collect()
 }
 
@@ -187,6 +190,24 @@ fn override_without_key(binding: &Binding, matching: &[&Policy]) -> Option<Field
             "spec.keys",
             format!("an override of {name} never applies: it needs the key {key}; add it to keys"),
         ))
+    })
+}
+
+fn override_with_secret(binding: &Binding, matching: &[&Policy]) -> Option<FieldError> {
+    let is_digest =
+        |key: &str| binding.keys.iter().any(|it| it.key == key && matches!(it.source, KeySource::HeaderDigest(_)));
+    let has_other_value = |condition: &&KeyMatch| match &condition.value {
+        _ if !is_digest(&condition.key) => false,
+        ValueMatch::Exact(value) => !KeySource::is_digest(value),
+        ValueMatch::In(values) => !values.iter().all(|value| KeySource::is_digest(value)),
+        _ => false,
+    };
+    matching.iter().find_map(|policy| {
+        let condition = policy.overrides.iter().flat_map(|it| &it.matches).find(has_other_value)?;
+        let (name, key) = (policy_ref(&policy.name), quoted(&condition.key));
+        let message =
+            format!("an override of {name} has a value for {key} that never matches, because that key {DIGEST}");
+        Some(FieldError::new("spec.keys", message))
     })
 }
 
@@ -265,6 +286,7 @@ impl Obstacle<'_> {
                 let values = match source {
                     KeySource::Constant(value) => format!("is always {}", quoted(value)),
                     KeySource::Path => "is a path such as /search, without the query".to_owned(),
+                    KeySource::HeaderDigest(_) => DIGEST.to_owned(),
                     KeySource::Method => "is a method such as GET".to_owned(),
                     KeySource::Host => "is a host in lower case, without the port".to_owned(),
                     _ => "is a route as namespace/name".to_owned(),
@@ -300,6 +322,7 @@ fn may_hold(condition: &KeyMatch, source: &KeySource) -> bool {
             !value.contains(char::is_uppercase) && !has_port
         }
         KeySource::Route => value.contains('/'),
+        KeySource::HeaderDigest(_) => KeySource::is_digest(value),
         _ => true,
     };
     match (source, &condition.value) {

@@ -25,7 +25,7 @@ impl BindingChange {
         self.put.is_empty() && self.delete.is_empty()
     }
 
-    /// The feature level from which all members can read it.
+    /// The feature level from which its bindings work as they are meant.
     pub fn feature_level(&self) -> u32 {
         self.put.iter().map(Binding::feature_level).fold(BINDINGS, u32::max)
     }

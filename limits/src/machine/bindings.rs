@@ -21,7 +21,8 @@ impl StateMachine {
     }
 
     pub(super) fn plan_bindings(&self, change: &BindingChange) -> Result<PlannedBindings, BindingRefusal> {
-        if !self.state.level.has_bindings() || self.state.level.0 < change.feature_level() {
+        let level = self.state.level;
+        if !level.has_bindings() || change.put.iter().any(|binding| level.0 < binding.encoding_level()) {
             return Err(BindingRefusal::NotYet);
         }
         let revision = self.revision() + 1;

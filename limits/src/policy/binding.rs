@@ -35,8 +35,15 @@ impl Binding {
         codec::encode(self).len()
     }
 
-    /// The feature level from which all members can read it.
+    /// The feature level from which it works as it is meant. Below that, a pointer into the claims finds none.
     pub fn feature_level(&self) -> u32 {
+        let has_pointer =
+            self.keys.iter().any(|key| matches!(&key.source, KeySource::Claim(name) if name.starts_with('/')));
+        if has_pointer { MODEL_USAGE } else { self.encoding_level() }
+    }
+
+    /// The feature level from which all members can read it.
+    pub(crate) fn encoding_level(&self) -> u32 {
         let has_digest = self.keys.iter().any(|key| matches!(key.source, KeySource::HeaderDigest(_)));
         let has_new_cost = self.costs.iter().any(|cost| match cost.source {
             CostSource::ResponseJson(_) | CostSource::ResponseHeader(_) => false,
@@ -84,6 +91,17 @@ pub enum KeySource {
     Constant(String),
     /// A hash of a request header, by its name in lower case. Needs [`MODEL_USAGE`].
     HeaderDigest(String),
+}
+
+impl KeySource {
+    /// The length of a `HeaderDigest`, in hex digits.
+    pub const DIGEST_DIGITS: usize = 32;
+
+    /// Whether a `HeaderDigest` can have this value. It is empty for a request without the header.
+    pub fn is_digest(text: &str) -> bool {
+        let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        text.is_empty() || (text.len() == Self::DIGEST_DIGITS && text.bytes().all(is_digit))
+    }
 }
 
 /// A cost that is reserved with the request, and settled with the response unless it is constant.

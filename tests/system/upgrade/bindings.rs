@@ -104,6 +104,9 @@ async fn from_0_4_new_sources_wait_for_all_members() {
         assert!(refused.contains("bindings") && refused.contains("upgrade all members"), "{refused}");
         send(old, change).await.expect_status(400);
     }
+    for change in with("keys", json!({"key": "client_id", "from": "Claim", "name": "/kubernetes.io/namespace"})) {
+        send(new, change).await.expect_status(503);
+    }
     send(new, (Method::PUT, PATH, released.clone())).await.expect_status(200);
     assert_eq!(quota(old).await, (10, 10), "no refused set has changed its policy");
     assert_equal_states(&cluster).await;

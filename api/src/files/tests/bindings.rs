@@ -190,6 +190,18 @@ fn secret_in_a_plain_header_and_wildcards_are_reported() {
         assert_one(&warned(&keys("Header"), &hits), "use from: HeaderDigest");
         assert_eq!(warned(&keys("HeaderDigest"), &hits), [""; 0]);
     }
+    let by_digest = "keys: [{key: client_id, from: HeaderDigest, name: Authorization}]";
+    let with_override = |value: &str| {
+        let own = format!("{{match: [{{key: client_id, in: [{value}]}}], limits: [{{name: daily, limit: 20}}]}}");
+        warned(by_digest, &format!("{hits}, overrides: [{own}]"))
+    };
+    for found in
+        [with_override("sk-alice"), warned(by_digest, &format!("{hits}, match: [{{key: client_id, exact: sk-alice}}]"))]
+    {
+        assert_one(&found, "because that key is a digest");
+        assert!(!found[0].contains("sk-alice"));
+    }
+    assert_eq!(with_override(&"a".repeat(32)), [""; 0]);
     for (source, expected) in [
         ("ResponseJson, name: '/*/n'", "spec.costs[0].name: * and - match no element"),
         ("ResponseJson, name: /-/n", "spec.costs[0].name: * and - match no element"),

@@ -218,3 +218,13 @@ fn new_sources_wait_for_their_level() {
         assert!(matches!(put(&mut world, vec![new]), BindingOutcome::Applied { .. }));
     }
 }
+
+#[test]
+fn pointer_into_claims_needs_its_level_but_an_older_log_with_one_still_applies() {
+    let keys = vec![BindingKey { key: "key".to_owned(), source: KeySource::Claim("/a/b".to_owned()) }];
+    let with_pointer = Binding { keys, ..binding("b", &[]) };
+    assert_eq!([binding("b", &[]).feature_level(), with_pointer.feature_level()], [BINDINGS, MODEL_USAGE]);
+    let mut world = World::new(vec![policy("p")]);
+    world.raise(BINDINGS);
+    assert!(matches!(put(&mut world, vec![with_pointer]), BindingOutcome::Applied { .. }));
+}

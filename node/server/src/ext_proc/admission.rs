@@ -14,7 +14,7 @@ use quorate_node_replica::admission::{AttemptVerdict, Unavailable, UnavailableRe
 use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::denial::{DENY_STATUS, denied};
+use super::denial::{DENY_STATUS, Reason, denied};
 use super::filter_settings::FilterSettings;
 use super::head::{self, RawHead};
 use super::meter::Meter;
@@ -89,7 +89,7 @@ impl ExternalProcessor {
             return Err(self.refusal(Uncounted::Overloaded, why).into());
         }
         let settings = head.settings;
-        let (request, meter) = self.request(&binding, head).map_err(|why| self.refusal(Uncounted::Invalid, why))?;
+        let (request, meter) = self.request(&binding, head)?;
         drop(memory);
         let slots = Slots::of(&self.node.rules(), &request);
         self.check_settings(settings, &meter, slots.is_some())?;
@@ -108,12 +108,14 @@ impl ExternalProcessor {
         self.conclude(&self.callers.decide_for_gateway(since, &request, binding.timeout).await, Some(&binding), None)
     }
 
-    fn request(&self, binding: &Arc<Binding>, head: RawHead) -> Result<(Request, Meter), String> {
+    fn request(&self, binding: &Arc<Binding>, head: RawHead) -> Result<(Request, Meter), NotAdmitted> {
+        let invalid = |why| self.refusal(Uncounted::Invalid, why);
         let level = self.callers.feature_level();
-        let head = head.decode(binding, level)?;
-        let descriptor = template::descriptor(&binding.keys, &head, level)?;
+        let head = head.decode(binding, level).map_err(invalid)?;
+        let descriptor = template::descriptor(&binding.keys, &head, level).map_err(invalid)?;
         self.callers.missing_keys.note(Some(&binding.name), &binding.keys, &descriptor);
-        let meter = Meter::new(binding, &head.headers, level)?;
+        let meter =
+            Meter::new(binding, &head.headers, level).map_err(|why| self.refusal_of_call(Uncounted::Invalid, why))?;
         let costs = meter.costs().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
         Ok((Request::of(&binding.domain, Descriptor { costs, ..descriptor }), meter))
     }
@@ -206,6 +208,13 @@ impl ExternalProcessor {
             Uncounted::Overloaded => ErrorCode::Overloaded,
         };
         self.refusal_with_code(reason, code, why)
+    }
+
+    /// The same for a call to a model, with the reason where its SDK looks.
+    pub(super) fn refusal_of_call(&self, reason: Uncounted, why: String) -> Response<Body> {
+        let mut response = self.refusal(reason, why.clone());
+        response.extensions_mut().insert(Reason(why));
+        response
     }
 
     fn refusal_with_code(&self, reason: Uncounted, code: ErrorCode, why: String) -> Response<Body> {

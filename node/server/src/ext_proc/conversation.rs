@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::HeaderMap;
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use futures::FutureExt as _;
 use futures::future::FusedFuture as _;
 use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::admission::{Admitted, NotAdmitted};
 use super::exchange::{Answer, Exchange};
@@ -20,6 +21,27 @@ use super::replies::{self, Passage, RequestBody, Wanted};
 use super::streams::StreamPlace;
 use super::{Call, ExternalProcessor, denial};
 use crate::metrics::{Hint, Uncounted};
+
+/// How long the end of a model's answer waits for the usage that follows it. Many clients leave at the finish reason, and would pay
+/// an estimate.
+const USAGE_WAIT: Duration = Duration::from_millis(500);
+/// For how many chunks.
+const DEFERRED_MAX: usize = 16;
+
+/// The replies that wait so.
+#[derive(Default)]
+struct Deferred {
+    replies: Vec<Bytes>,
+    /// Set once, so that no response waits twice.
+    until: Option<Instant>,
+}
+
+impl Deferred {
+    fn has_room(&mut self) -> bool {
+        self.replies.len() < DEFERRED_MAX
+            && Instant::now() < *self.until.get_or_insert_with(|| Instant::now() + USAGE_WAIT)
+    }
+}
 
 pub(super) struct Conversation {
     pub processor: Arc<ExternalProcessor>,
@@ -84,22 +106,29 @@ impl Conversation {
         };
         let mut exchange = Exchange::new(headers, hold, passage.body);
         let mut let_go = pin!(processor.streams.until_let_go().fuse());
+        let mut deferred = Deferred::default();
         loop {
-            let goes_on = if exchange.is_holding() {
+            if let Some(until) = deferred.until.filter(|_| !deferred.replies.is_empty())
+                && Box::pin(timeout_at(until, self.messages.arrival())).await.is_err()
+                && self.send_deferred(&mut deferred).await.is_none()
+            {
+                return;
+            }
+            let goes_on = if exchange.is_holding() || !deferred.replies.is_empty() {
                 // Only the reply to a chunk can return held bytes.
                 tokio::select! {
                     biased;
                     () = &mut let_go => exchange.wind_down(),
                     () = self.messages.arrival() => {}
                 }
-                self.answer_next(&mut exchange).await
+                self.answer_next(&mut exchange, &mut deferred).await
             } else if let_go.is_terminated() {
                 None
             } else {
                 tokio::select! {
                     biased;
                     () = &mut let_go => None,
-                    goes_on = self.answer_next(&mut exchange) => goes_on,
+                    goes_on = self.answer_next(&mut exchange, &mut deferred) => goes_on,
                 }
             };
             let Some(()) = goes_on else { return };
@@ -107,18 +136,31 @@ impl Conversation {
     }
 
     /// `None` if the stream has ended, or the node needs no more of it.
-    async fn answer_next(&mut self, exchange: &mut Exchange) -> Option<()> {
+    async fn answer_next(&mut self, exchange: &mut Exchange, deferred: &mut Deferred) -> Option<()> {
         let Some(received) = self.messages.next(|piece| exchange.feed(piece, &self.processor.edited)).await else {
             self.processor.metrics.log_hint(exchange.hint()?);
             return None;
         };
-        let last = match exchange.answer(received).await? {
-            Answer::Reply(reply) => return self.reply(reply).await,
-            Answer::LastReply(reply) => reply,
-            Answer::Refusal(reason, why) => Box::pin(denial::reply(self.processor.refusal(reason, why))).await,
+        let (reply, is_last) = match exchange.answer(received).await? {
+            Answer::Reply(reply) if exchange.awaits_usage() && deferred.has_room() => {
+                deferred.replies.push(reply);
+                return Some(());
+            }
+            Answer::Reply(reply) => (reply, false),
+            Answer::LastReply(reply) => (reply, true),
+            Answer::Refusal(reason, why) => {
+                (Box::pin(denial::reply(self.processor.refusal_of_call(reason, why))).await, true)
+            }
         };
-        self.reply(last).await;
-        None
+        self.send_deferred(deferred).await?;
+        self.reply(reply).await.filter(|()| !is_last)
+    }
+
+    async fn send_deferred(&mut self, deferred: &mut Deferred) -> Option<()> {
+        for reply in std::mem::take(&mut deferred.replies) {
+            self.reply(reply).await?;
+        }
+        Some(())
     }
 
     /// `None` if Envoy has reset the stream.

@@ -27,7 +27,7 @@ const SLEEP_SECONDS_MAX: u64 = 60;
 
 /// Why a request is denied, for people.
 #[derive(Clone)]
-struct Reason(String);
+pub(super) struct Reason(pub String);
 
 /// `fit` says for each limit whether it would admit the request without its open reservations.
 pub(super) fn denied(verdict: &Verdict, binding: &Binding, fit: &[bool]) -> Response<Body> {
@@ -78,11 +78,15 @@ pub(super) async fn reply(response: Response<Body>) -> Bytes {
     replies::immediate(&head, body, is_exhausted.then_some(Code::ResourceExhausted))
 }
 
-/// `None` if the body has an `error` already.
+/// A body that has its `error` as text keeps it, unless there is a `reason`. The SDKs of AWS show `message`.
 fn with_message(body: &[u8], reason: Option<Reason>) -> Option<Bytes> {
-    let mut problem = serde_json::from_slice::<Map<String, Value>>(body).ok().filter(|it| !it.contains_key("error"))?;
-    let message =
-        reason.map(|Reason(text)| text.into()).or_else(|| problem.get("detail").or(problem.get("title")).cloned());
-    problem.insert("error".to_owned(), json!({"type": "rate_limit_error", "message": message?}));
-    serde_json::to_vec(&problem).ok().map(Bytes::from)
+    let mut fields: Map<String, Value> = serde_json::from_slice(body).ok()?;
+    let keeps_error = reason.is_none() && fields.contains_key("error");
+    let own = || ["error", "detail", "title"].into_iter().find_map(|name| fields.get(name)).cloned();
+    let message = reason.map(|Reason(text)| text.into()).or_else(own)?;
+    if !keeps_error {
+        fields.insert("error".to_owned(), json!({"type": "rate_limit_error", "message": message}));
+    }
+    fields.insert("message".to_owned(), message);
+    serde_json::to_vec(&fields).ok().map(Bytes::from)
 }

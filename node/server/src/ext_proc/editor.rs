@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::received::FREE_BYTES;
 
 /// The maximum size of all chunks that a node collects. One may take half of what is free, so large ones leave room for others.
-pub(super) const EDITED_BYTES_MAX: usize = 16 << 20;
+pub(super) const EDITED_BYTES_MAX: usize = 32 << 20;
 
 /// A change of a body that arrives in pieces.
 pub trait Edit {

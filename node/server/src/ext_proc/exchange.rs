@@ -22,7 +22,8 @@ use crate::metrics::{Hint, Uncounted};
 /// How long the end of a response waits for its settlement. Otherwise the client's next request could overtake that, and be
 /// denied for a slot or a cost that is no longer in use.
 const SETTLEMENT_WAIT: Duration = Duration::from_millis(200);
-const NO_MEMORY: &str = "large requests to models have used up this node's memory; send the request again";
+const NO_MEMORY: &str = "this node has no memory for a large part of a call to a model; send the request again, and if that \
+                         fails too, make the gateway pass it on in parts of at most 16 MiB";
 
 pub(super) struct Exchange {
     /// For the response.
@@ -165,6 +166,11 @@ impl Exchange {
         if let Some(hold) = &mut self.hold {
             hold.finish(patience).await;
         }
+    }
+
+    /// Whether a model's answer has finished, and its usage is yet to come.
+    pub fn awaits_usage(&mut self) -> bool {
+        self.meter().is_some_and(|meter| meter.awaits_usage())
     }
 
     /// Whether a body would lack bytes if the node closed the stream now.

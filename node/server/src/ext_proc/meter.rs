@@ -169,6 +169,10 @@ impl Meter {
             && self.call.as_ref().is_none_or(|call| call.is_done())
     }
 
+    pub fn awaits_usage(&self) -> bool {
+        self.call.as_ref().is_some_and(|call| call.awaits_usage())
+    }
+
     pub fn finish(mut self, is_complete: bool) -> Settlement {
         let is_complete = match self.response {
             Progress::Begun(wanted) => is_complete || wanted == Wanted::Nothing,
@@ -178,6 +182,7 @@ impl Meter {
         // The node sees nothing of an upgraded connection, and so charges what was reserved.
         let call = self.call.take().filter(|_| self.response != Progress::Upgraded);
         let counted = call.map(|call| call.finish(Ending { is_complete, is_free: self.is_free }));
+        let has_all_events = is_complete || self.reader.as_ref().is_some_and(|reader| reader.may_be_done());
         let mut in_body = self.reader.take().map(|reader| reader.finish()).unwrap_or_default().into_iter();
         let mut worst = None;
         let costs = self.binding.costs.iter().enumerate().filter_map(|(at, cost)| {
@@ -188,7 +193,7 @@ impl Meter {
                 }
                 (CostSource::ModelUsage(_), None) if has_call => (cost.reserve, CostOutcome::Interrupted),
                 (CostSource::ModelUsage(_), None) => return None,
-                (CostSource::ResponseJson(_), _) => self.charge(cost, in_body.next().flatten(), is_complete),
+                (CostSource::ResponseJson(_), _) => self.charge(cost, in_body.next().flatten(), has_all_events),
                 (CostSource::ResponseHeader(_), _) => {
                     let read = self.in_headers.get(at).copied().flatten();
                     let has_all_fields = matches!(self.response, Progress::Begun(Wanted::Body));

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_limits::binding::{BindingKey, KeySource};
 use quorate_limits::{Date, OnUnavailable, ReportIdMemory};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason};
 use quorate_node_replica::consensus::Role;
@@ -228,7 +229,10 @@ fn scrape_has_exactly_the_described_metrics_and_types() {
     let metrics = Metrics::new().unwrap();
     // Metrics with labels appear once their labels are used.
     let _door = metrics.door("http");
-    ExtProcMetrics::new(&metrics).unwrap();
+    let binding = policy("api", &[]).name;
+    ExtProcMetrics::new(&metrics).unwrap().expect_calls(&binding);
+    let key = BindingKey { key: "org".to_owned(), source: KeySource::Header("x-org".to_owned()) };
+    metrics.missing_keys.note(Some(&binding), [&key], &quorate_limits::Descriptor::of([("org", "")]));
     metrics.by_client.count("a");
     metrics.waited("lock", Duration::ZERO);
     metrics.refused_peers.with_label_values(&["plain"]);

@@ -17,7 +17,7 @@ mod tests;
 mod values;
 
 pub use setting::{DescriptorTemplate, TemplateError};
-pub use values::{DIGEST_DIGITS, only_line};
+pub use values::only_line;
 
 /// What a gateway reports about a request, as it sent it. What it does not report is empty.
 pub trait RequestHead {

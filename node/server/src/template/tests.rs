@@ -134,8 +134,10 @@ fn digest_is_that_of_the_token_however_its_scheme_is_written() {
         assert_eq!(digest(sent.as_bytes(), 1), of_abc, "{sent}");
     }
     for other in [&b"Bearerabc"[..], b"Basic abc", b"\xff", &[b'a'; 600]] {
-        assert!(digest(other, 1) != of_abc && digest(other, 1).unwrap().len() == DIGEST_DIGITS, "{other:?}");
+        assert!(digest(other, 1) != of_abc && KeySource::is_digest(&digest(other, 1).unwrap()), "{other:?}");
     }
     assert_eq!([digest(b"abc", 0), digest(b"Bearer", 1)], [Ok(String::new()), Ok(String::new())]);
-    assert_eq!(digest(b"abc", 2), Err("the header authorization occurs more than once".to_owned()));
+    for repeated in [digest(b"abc", 2), digest(b"Bearer abc,Bearer z", 1)] {
+        assert_eq!(repeated, Err("the header authorization occurs more than once".to_owned()));
+    }
 }

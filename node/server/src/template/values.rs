@@ -14,13 +14,15 @@ use crate::request_bounds::ENTRY_BYTES_MAX;
 /// Gateways send numbers as floating point. From 2^53 on, different ids become the same number.
 const INEXACT_FROM: f64 = 9_007_199_254_740_992.0;
 
-/// The length of a `HeaderDigest`.
-pub const DIGEST_DIGITS: usize = 32;
 const BEARER: &[u8] = b"bearer";
 
 /// The same as `hashed_key` of the client libraries, for the token in a header. No error shows the token.
 pub(super) fn header_digest(head: &impl RequestHead, name: &str) -> Result<String, String> {
     let line = single_line(name, head.header(name))?;
+    // Envoy joins repeated lines of this header. Of the usual schemes, only that of AWS has a comma.
+    if name == "authorization" && line.contains(&b',') && !line.starts_with(b"AWS4-") {
+        return Err(format!("the header {name} occurs more than once"));
+    }
     let token = match line.split_at_checked(BEARER.len()) {
         Some((scheme, rest))
             if scheme.eq_ignore_ascii_case(BEARER) && rest.first().is_none_or(u8::is_ascii_whitespace) =>
@@ -30,7 +32,7 @@ pub(super) fn header_digest(head: &impl RequestHead, name: &str) -> Result<Strin
         _ => line,
     };
     let start = digest(&SHA256, token).as_ref().first_chunk().map_or(0, |bytes| u128::from_be_bytes(*bytes));
-    Ok(if token.is_empty() { String::new() } else { format!("{start:0DIGEST_DIGITS$x}") })
+    Ok(if token.is_empty() { String::new() } else { format!("{start:032x}") })
 }
 
 /// A whole header.

@@ -362,8 +362,8 @@ fn refusal(error: &CallError, sent: &[Binding]) -> Option<Rejection> {
     let Failure::Refused { status, message, code, .. } = &error.failure else { return None };
     match *status {
         _ if *code == Some(ErrorCode::OlderMembers) && sent.iter().any(|it| it.feature_level() > BINDINGS) => {
-            let message = "ModelUsage, Constant costs and HeaderDigest need version 0.5 on all members; raise the cluster's \
-                           spec.version and wait for the upgrade, or remove that part";
+            let message = "ModelUsage, Constant costs, HeaderDigest and pointers into claims need version 0.5 on all \
+                           members; raise the cluster's spec.version and wait for the upgrade, or remove that part";
             Some(Rejection::new(Reason::Unsupported, message.to_owned()))
         }
         StatusCode::BAD_REQUEST => Some(Rejection::new(

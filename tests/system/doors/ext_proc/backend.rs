@@ -109,6 +109,10 @@ async fn respond(State(model): State<Arc<Model>>, mut request: Request) -> Respo
             let event = format!("data: {{\"usage\":{{\"total_tokens\":{tokens}}}}}\n\ndata: {{\"text\":\"he");
             events(stream::iter([event.into()]).chain(stream::pending()))
         }
+        ["stopped"] => {
+            let last = format!("data: {USAGE}\n\ndata: {{\"type\":\"message_stop\"}}\n\n");
+            events(stream::iter([last.into()]).chain(stream::pending()))
+        }
         ["lingering"] => events(stream::iter(LAST_EVENTS).map(Bytes::from).chain(stream::pending())),
         ["silent"] => std::future::pending().await,
         ["without-cost", code] => (status(code), r#"{"error":"none"}"#).into_response(),

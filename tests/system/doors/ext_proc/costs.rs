@@ -110,14 +110,16 @@ async fn cost_in_a_header_is_settled_without_the_body() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn client_that_leaves_at_the_event_done_pays_the_cost() {
+async fn client_that_leaves_at_the_last_event_pays_the_cost() {
     let scene = Scene::start(monthly(100, 2000), &json_costs(), &[]).await;
-    let (mut body, mut text) = (scene.open(request("acme", "/lingering")).await.into_body(), Vec::new());
-    while !text.ends_with(b"[DONE]\n\n") {
-        text.extend(body.frame().await.unwrap().unwrap().into_data().unwrap());
+    for (path, end) in [("/lingering", "[DONE]\n\n"), ("/stopped", "\"message_stop\"}\n\n")] {
+        let (mut body, mut text) = (scene.open(request(path, path)).await.into_body(), Vec::new());
+        while !text.ends_with(end.as_bytes()) {
+            text.extend(body.frame().await.unwrap().unwrap().into_data().unwrap());
+        }
+        drop(body);
+        assert_eq!(scene.used(path).await, (1, USED), "{path}");
     }
-    drop(body);
-    assert_eq!(scene.used("acme").await, (1, USED));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,10 +171,12 @@ async fn grpc_error_costs_nothing_unless_its_trailers_have_a_cost_or_its_client_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cost_is_read_from_lines_and_streamed_arrays() {
+async fn cost_is_read_from_lines_streamed_arrays_and_later_turns() {
     let scene = Scene::start(monthly(100, 2000), &json_costs(), &[]).await;
     let [first, last] = [1, USED].map(|tokens| json!({"usage": {"total_tokens": tokens}}));
+    let turns = format!("data: {first}\n\ndata: {{\"type\":\"message_stop\"}}\n\ndata: {last}\n\n");
     for (path, body) in [
+        ("/replay/text/event-stream", turns),
         ("/replay/application/x-ndjson", format!("{first}\n{last}\n")),
         ("/replay/application/json", format!("[{first},\r\n{last}]")),
     ] {

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use http_body_util::Empty;
+use hyper::Request;
 use quorate_client::hashed_key;
 use quorate_harness::client::Client;
 use serde_json::json;
@@ -30,6 +32,8 @@ async fn secret_has_one_account_however_it_is_sent_and_shows_nowhere() {
         let mut client = Client::new(scene.envoy.address).header("authorization", format!("{scheme}{key}").as_bytes());
         client.post("/v1/messages", &call).await.unwrap().expect_status(200);
     }
+    let twice = Request::get("/").header("host", "envoy").header("authorization", &key).header("authorization", "z");
+    assert_eq!(scene.open(twice.body(Empty::new()).unwrap()).await.status(), 429);
     assert_eq!(scene.tokens_of(&key).await, 3 * SMALL);
 
     let (digest, mut admin) = (hashed_key(&key), scene.node().admin_client());

@@ -70,6 +70,7 @@ async fn client_that_leaves_pays_its_usage_if_that_was_read_and_otherwise_the_es
         ("early", stream_of("early", "held"), "\n\n", 2000),
         // A token for the name of the model, and one for the first event.
         ("long", post("long", long.into()), "\n\n", 50_002),
+        ("finished", stream_of("finished", "hesitant"), r#""finish_reason":"stop""#, SMALL),
         ("late", stream_of("late", "lingering"), "the end is near", SMALL),
     ] {
         read_until(&mut scene.open(request).await.into_body(), until).await;
@@ -112,7 +113,7 @@ async fn what_cannot_be_metered_is_refused_with_the_reason_unless_the_binding_al
     for path in ["/v1/responses", "/v1/batches"] {
         let refused = scene.with_key(path).post(path, &background).await.unwrap();
         assert_eq!((decision(&refused), refused.header("x-should-retry")), ((429, "refused"), "false"));
-        assert!(refused.text().contains("allowUnmetered"), "{}", refused.text());
+        assert!(refused.json::<Value>()["error"]["message"].as_str().unwrap().contains("allowUnmetered"));
         assert_eq!(scene.tokens_of(path).await, 0);
     }
     assert!(scene.model.last_call.lock().unwrap().is_empty());

@@ -6,9 +6,12 @@
 //! | `held` | waits after its first event, until the test finishes `held` |
 //! | `split` | the same, but in the middle of its second event |
 //! | `wordy` | sends [`WORDS`] words and its finish reason, and then waits for ever |
+//! | `hesitant` | sends its usage a moment after its finish reason |
 //! | `lingering` | sends its usage, and then waits for ever |
 //! | `endless` | sends an event of 64 MiB without an end |
 //! | `failing` | sends nothing but an error |
+
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::Request;
@@ -17,6 +20,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http_body_util::BodyExt as _;
+use quorate_harness::cluster::pause;
 use serde_json::{Value, json};
 
 use super::backend::{Model, events};
@@ -65,6 +69,14 @@ pub async fn respond(model: &Model, request: Request) -> Response {
         }
         "wordy" => (streamed[0].repeat(WORDS) + &streamed[2], None),
         "lingering" => (streamed.concat().replace(DONE, ": the end is near\n"), None),
+        "hesitant" => {
+            let rest = streamed.split_off(3).concat();
+            let later = stream::once(async {
+                pause(Duration::from_millis(20)).await;
+                rest
+            });
+            return events(stream::iter(streamed).chain(later).map(Bytes::from));
+        }
         "endless" => {
             let text = stream::repeat(Bytes::from(vec![b'x'; 64 << 10])).take(1024);
             return events(stream::iter([Bytes::from("data: {\"id\":\"")]).chain(text));

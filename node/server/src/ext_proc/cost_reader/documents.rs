@@ -20,6 +20,7 @@ pub struct Documents {
     /// How many bytes of a byte order mark have arrived. `None` after the start of the body.
     mark_bytes: Option<usize>,
     is_stream: bool,
+    is_array: bool,
 }
 
 enum Framing {
@@ -39,7 +40,7 @@ impl Documents {
         };
         let is_stream =
             [EVENT_STREAM, AWS_EVENT_STREAM, "ndjson", "jsonl"].iter().any(|name| media_type.contains(name));
-        Self { scanner: JsonScanner::new(pointers), framing, mark_bytes: Some(0), is_stream }
+        Self { scanner: JsonScanner::new(pointers), framing, mark_bytes: Some(0), is_stream, is_array: false }
     }
 
     /// Reads the next chunk, and passes on each complete document that ends in it.
@@ -58,7 +59,7 @@ impl Documents {
 
     fn split(&mut self, mut chunk: &[u8], on_document: &mut impl FnMut(&JsonScanner)) {
         while let Some(used) = self.framing.read(chunk, &mut self.scanner) {
-            self.is_stream |= matches!(self.framing, Framing::Json(JsonSequence::BetweenElements));
+            self.is_array |= matches!(self.framing, Framing::Json(JsonSequence::BetweenElements));
             if self.scanner.end() {
                 on_document(&self.scanner);
             }
@@ -79,9 +80,13 @@ impl Documents {
         matches!(&self.framing, Framing::Events(events) if events.is_done())
     }
 
-    /// Whether the body can have several documents.
+    /// Whether its content type is that of a stream.
     pub fn is_stream(&self) -> bool {
         self.is_stream
+    }
+
+    pub fn is_array(&self) -> bool {
+        self.is_array
     }
 }
 

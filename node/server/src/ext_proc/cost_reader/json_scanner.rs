@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::cost::{COST_BYTES_MAX, parse_cost};
-use super::json_string::{JsonString, unescaped};
+use super::json_string::{JsonString, TextSize, unescaped};
 use super::pointers::{Name, Place, Pointers, Strings};
 
 /// The most bytes that one byte of a key takes in JSON: `\u0061`.
@@ -229,7 +229,7 @@ impl JsonScanner {
     }
 
     fn read_token(&mut self, chunk: &[u8], at_its_end: impl FnOnce(&mut Self)) -> usize {
-        let end = self.string.read(chunk, &mut 0);
+        let end = self.string.read(chunk, &mut TextSize::default());
         self.keep(&chunk[..end.unwrap_or(chunk.len())]);
         let Some(end) = end else { return chunk.len() };
         at_its_end(self);
@@ -261,10 +261,10 @@ impl JsonScanner {
     }
 
     fn skip_text(&mut self, depth: u64, chunk: &[u8]) -> usize {
-        let mut bytes = 0;
-        let end = self.string.read(chunk, &mut bytes);
+        let mut size = TextSize::default();
+        let end = self.string.read(chunk, &mut size);
         if self.place.is_some_and(|place| self.pointers.node(place).strings == Strings::Measure) {
-            self.text_bytes += bytes;
+            self.text_bytes += size.bytes;
         }
         let Some(end) = end else { return chunk.len() };
         self.state = if depth == 0 { AFTER_VALUE } else { State::Skipping(depth) };

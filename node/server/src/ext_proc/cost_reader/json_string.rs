@@ -15,15 +15,24 @@ pub enum JsonString {
     },
 }
 
+/// What has arrived of a string.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TextSize {
+    /// In UTF-8.
+    pub bytes: u64,
+    /// Whether an escape stands for whitespace, or for a character that is not ASCII.
+    pub has_escaped_prose: bool,
+}
+
 impl JsonString {
-    /// Returns where the string's closing quote is, if that is in this chunk. Adds the size of the text in UTF-8 to `text_bytes`.
-    pub fn read(&mut self, chunk: &[u8], text_bytes: &mut u64) -> Option<usize> {
+    /// Returns where the string's closing quote is, if that is in this chunk. Adds its text to `size`.
+    pub fn read(&mut self, chunk: &[u8], size: &mut TextSize) -> Option<usize> {
         let mut at = 0;
         while let Some(&byte) = chunk.get(at) {
             *self = match *self {
                 Self::Plain => {
                     let special = memchr2(b'"', b'\\', &chunk[at..]);
-                    *text_bytes += special.unwrap_or(chunk.len() - at) as u64;
+                    size.bytes += special.unwrap_or(chunk.len() - at) as u64;
                     at += special?;
                     if chunk[at] == b'"' {
                         return Some(at);
@@ -32,14 +41,16 @@ impl JsonString {
                 }
                 Self::AfterBackslash if byte == b'u' => Self::CodeUnit { digits: 0, code: 0 },
                 Self::AfterBackslash => {
-                    *text_bytes += 1;
+                    size.bytes += 1;
+                    size.has_escaped_prose |= byte.is_ascii_alphabetic();
                     Self::Plain
                 }
                 Self::CodeUnit { digits, code } => match char::from(byte).to_digit(16).map(|digit| code * 16 + digit) {
                     Some(code) if digits < 3 => Self::CodeUnit { digits: digits + 1, code },
                     Some(code) => {
+                        size.has_escaped_prose |= !(0x21..0x7f).contains(&code);
                         // Two surrogates make four bytes.
-                        *text_bytes += char::from_u32(code).map_or(2, char::len_utf8) as u64;
+                        size.bytes += char::from_u32(code).map_or(2, char::len_utf8) as u64;
                         Self::Plain
                     }
                     None => {

@@ -6,12 +6,16 @@ use super::pointers::{Name, Place, Pointers, Strings};
 /// Of Anthropic, `OpenAI`'s Responses API, and Gemini's Interactions API.
 const TYPES: [&str; 5] =
     ["message_stop", "response.completed", "response.incomplete", "response.failed", "interaction.completed"];
-/// What only the last event has: of Ollama, Bedrock's Converse and `InvokeModel`, and TGI.
-const FIELDS: [&str; 4] =
-    ["/eval_count", "/metrics/latencyMs", "/amazon-bedrock-invocationMetrics", "/details/finish_reason"];
+/// What only the last event has together: of Ollama, Bedrock's Converse and `InvokeModel`, and TGI.
+const FIELDS: [[&str; 2]; 4] = [
+    ["/eval_count", "/done"],
+    ["/metrics/latencyMs", "/usage/outputTokens"],
+    ["/amazon-bedrock-invocationMetrics/inputTokenCount", "/amazon-bedrock-invocationMetrics/outputTokenCount"],
+    ["/details/finish_reason", "/details/generated_tokens"],
+];
 
 #[derive(Clone, Copy)]
-pub struct LastEvent([Place; FIELDS.len()]);
+pub struct LastEvent([[Place; 2]; FIELDS.len()]);
 
 impl LastEvent {
     /// Adds the pointers that it needs.
@@ -19,11 +23,11 @@ impl LastEvent {
         for pointer in ["/type", "/event_type"] {
             pointers.add_pattern(pointer, Strings::Keep(Name::EventType));
         }
-        Self(FIELDS.map(|pointer| pointers.add(pointer)))
+        Self(FIELDS.map(|pair| pair.map(|pointer| pointers.add(pointer))))
     }
 
     pub fn is(self, document: &JsonScanner) -> bool {
         TYPES.iter().any(|name| name.as_bytes() == document.name(Name::EventType))
-            || self.0.iter().any(|place| document.has(*place))
+            || self.0.iter().any(|pair| pair.iter().all(|place| document.has(*place)))
     }
 }

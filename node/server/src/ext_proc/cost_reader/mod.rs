@@ -25,7 +25,7 @@ pub use self::cost::parse_cost;
 pub use self::documents::{Documents, EVENT_STREAM};
 pub use self::event_stream::EventStream;
 pub use self::json_scanner::{Found, JsonScanner};
-pub use self::json_string::{JsonString, unescaped};
+pub use self::json_string::{JsonString, TextSize, unescaped};
 pub use self::last_event::LastEvent;
 pub use self::pointers::{Name, Place, Pointers, Strings};
 
@@ -56,9 +56,19 @@ impl CostReader {
         });
     }
 
-    /// Whether all costs were read, and the stream's last event has passed.
+    /// Whether all costs were read, and the event `[DONE]` has followed.
     pub fn is_done(&self) -> bool {
-        (self.follows_last_event || self.documents.is_done()) && self.costs.iter().all(|(_, cost)| cost.is_some())
+        self.documents.is_done() && self.has_all_costs()
+    }
+
+    /// The same for the last event of a provider. The client may leave then, but if it stays, a backend that makes several calls
+    /// can go on.
+    pub fn may_be_done(&self) -> bool {
+        self.follows_last_event && self.has_all_costs()
+    }
+
+    fn has_all_costs(&self) -> bool {
+        self.costs.iter().all(|(_, cost)| cost.is_some())
     }
 
     /// For each pointer, the cost in the last complete document that has one.

@@ -250,14 +250,17 @@ fn events_are_done_only_after_the_cost_and_the_whole_marker() {
         ("data: {}\n\ndata: [DONE]\n\n", false),
         ("data: {\"n\":1}\n\nevent: message_stop\ndata: {\"type\":\"message_stop\"}\n\n", true),
         ("data: {\"type\":\"response.completed\",\"n\":1}\n\n", true),
-        ("data: {\"n\":1,\"details\":{\"finish_reason\":\"length\"}}\n\n", true),
+        ("data: {\"n\":1,\"details\":{\"finish_reason\":\"length\",\"generated_tokens\":1}}\n\n", true),
+        ("data: {\"n\":1,\"metrics\":{\"latencyMs\":5}}\n\n", false),
+        ("data: {\"n\":1,\"type\":\"message_stop\"}\n\ndata: {\"n\":2}\n\n", false),
         ("data: {\"n\":1,\"details\":null,\"x\":{\"type\":\"message_stop\"}}\n\n", false),
         ("data: {\"type\":\"message_stop\"}\n\n", false),
     ] {
         for size in 1..=body.len() {
             let mut reader = CostReader::new(["/n"], EVENTS, Level(LATEST));
             body.as_bytes().chunks(size).for_each(|chunk| reader.feed(chunk));
-            assert_eq!(reader.is_done(), is_done, "{body:?} in chunks of {size}");
+            assert_eq!(reader.is_done() || reader.may_be_done(), is_done, "{body:?} in chunks of {size}");
+            assert_eq!(reader.is_done(), is_done && body.contains("[DONE]"), "{body:?} in chunks of {size}");
         }
     }
 }

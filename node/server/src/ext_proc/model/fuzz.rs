@@ -7,6 +7,7 @@ use quorate_limits::feature_level::LATEST;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
+use super::usage_asker::OPTIONS_BYTES_MAX;
 use super::{Counted, Ending, ModelCall, ModelRequest, UsageAsker, UsageEventFilter};
 use crate::ext_proc::cost_reader::fuzz::MEDIA_TYPES;
 use crate::ext_proc::editor::{EDITED_BYTES_MAX, Edit, Edited, Editor};
@@ -26,10 +27,17 @@ pub fn read_model_call(body: &[u8]) {
         sizes.map(|size| edited(UsageAsker::default(), body.chunks(size)));
     assert!(request == bytewise && request == chunked, "the size of the chunks changes the request");
     if let Ok(mut expected) = serde_json::from_slice::<Value>(body) {
+        let passed = serde_json::from_slice::<Value>(&request).ok();
+        // Only large options are replaced.
+        let is_replaced = body.len() > OPTIONS_BYTES_MAX
+            && passed.as_ref().is_some_and(|it| it["stream_options"] == json!({"include_usage": true}));
+        if asker.has_asked() && is_replaced {
+            expected["stream_options"] = Value::Null;
+        }
         if asker.has_asked() {
             expected["stream_options"]["include_usage"] = json!(true);
         }
-        assert!(serde_json::from_slice::<Value>(&request).ok() == Some(expected), "the request has changed");
+        assert!(passed == Some(expected), "the request has changed");
     }
     let [events, bytewise, chunked] = sizes.map(|size| edited(UsageEventFilter::default(), body.chunks(size)).1);
     assert!(events == bytewise && events == chunked, "the size of the chunks changes the events");

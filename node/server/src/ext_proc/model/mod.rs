@@ -43,6 +43,7 @@ pub struct ModelCall {
     prompt: Prompt,
     /// `None` until the response has begun.
     reader: Option<UsageReader>,
+    has_response_body: bool,
 }
 
 /// How a call has ended.
@@ -64,7 +65,7 @@ pub struct Counted {
 
 impl ModelCall {
     pub fn new(request: ModelRequest) -> Self {
-        Self { request, prompt: Prompt::default(), reader: None }
+        Self { request, prompt: Prompt::default(), reader: None, has_response_body: false }
     }
 
     pub fn feed_request(&mut self, data: &[u8]) {
@@ -73,8 +74,9 @@ impl ModelCall {
 
     /// Why the binding does not admit the request that has arrived so far.
     pub fn refusal(&self, options: &ModelUsage) -> Option<String> {
-        let is_background = self.request.endpoint == Endpoint::Responses && self.prompt.is_background();
-        (is_background && !options.allows_unmetered).then(|| unmetered("a response in the background"))
+        let is_background = self.request.endpoint == Endpoint::Responses && self.prompt.may_be_background();
+        (is_background && !options.allows_unmetered)
+            .then(|| unmetered("a response in the background, or of a compressed request for one,"))
     }
 
     pub fn read_headers(&mut self, headers: &Headers, level: Level) {
@@ -82,6 +84,7 @@ impl ModelCall {
     }
 
     pub fn feed_response(&mut self, data: &[u8]) {
+        self.has_response_body |= !data.is_empty();
         if let Some(reader) = &mut self.reader {
             reader.feed(data);
         }
@@ -92,8 +95,14 @@ impl ModelCall {
         self.reader.as_ref().is_some_and(UsageReader::is_done)
     }
 
+    /// Whether the answer has finished, and its usage is yet to come.
+    pub fn awaits_usage(&self) -> bool {
+        self.reader.as_ref().is_some_and(UsageReader::awaits_usage)
+    }
+
     pub fn finish(self, Ending { is_complete, is_free }: Ending) -> Counted {
         let input = self.estimated_input();
+        let has_seen_no_body = self.reader.is_some() && !self.has_response_body && self.prompt.body_bytes() == 0;
         let reading = self.reader.map(|reader| reader.finish(is_complete)).unwrap_or_default();
         let Reading { tokens, mut models, is_final, estimate, has_error, is_stream } = reading;
         let has_nothing = tokens.is_none() && estimate == 0;
@@ -101,8 +110,10 @@ impl ModelCall {
             () if is_final => CostOutcome::Read,
             () if tokens.is_none() && is_free => CostOutcome::Refunded,
             () if has_nothing && is_stream && has_error => CostOutcome::Refunded,
-            () if has_nothing && is_complete && self.request.endpoint == Endpoint::Free => CostOutcome::Refunded,
+            () if has_nothing && self.request.endpoint == Endpoint::Free => CostOutcome::Refunded,
             () if tokens.is_none() && is_complete && !is_stream => CostOutcome::Unreadable,
+            // Envoy sends no bodies, so an estimate would be 0.
+            () if has_seen_no_body => CostOutcome::Unreadable,
             () if is_complete => CostOutcome::Estimated,
             () => CostOutcome::Interrupted,
         };
@@ -112,8 +123,11 @@ impl ModelCall {
         if has_estimate {
             (own.input, own.output) = (own.input.max(input), own.output.max(estimate));
         }
-        if models.0.is_empty() {
+        if !self.request.model.is_empty() {
             models.0 = self.request.model;
+        } else if models.0.is_empty() && has_nothing {
+            // The client has got nothing, so it gains nothing by naming a cheaper model.
+            self.prompt.model().clone_into(&mut models.0);
         }
         if models.1.is_empty() {
             models.1.clone_from(&models.0);

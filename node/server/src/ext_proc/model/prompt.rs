@@ -1,8 +1,8 @@
-//! Reads the body of a request to a model while it streams: estimates its tokens, and sees whether it runs in the background.
+//! Reads the body of a request to a model while it streams: estimates its tokens, and sees its model and whether it runs in the background.
 
 use super::BYTES_PER_TOKEN;
 use super::providers::FILE_KEYS;
-use crate::ext_proc::cost_reader::{JsonString, unescaped};
+use crate::ext_proc::cost_reader::{JsonString, TextSize, unescaped};
 
 /// Enough for each key that matters, even if all of it is escaped.
 const KEY_BYTES_MAX: usize = 128;
@@ -20,6 +20,7 @@ pub(super) struct Prompt {
     /// The key that came last.
     key: Key,
     is_background: bool,
+    model: String,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -36,7 +37,7 @@ enum Form {
 struct Text {
     /// As written.
     start: Vec<u8>,
-    bytes: u64,
+    size: TextSize,
     is_left_out: bool,
 }
 
@@ -46,6 +47,7 @@ enum Key {
     Other,
     OfFile,
     Background,
+    Model,
 }
 
 impl Prompt {
@@ -70,22 +72,33 @@ impl Prompt {
 
     /// Returns the rest of the chunk.
     fn read_string<'a>(&mut self, mut reader: JsonString, chunk: &'a [u8]) -> &'a [u8] {
-        let end = reader.read(chunk, &mut self.string.bytes);
+        let end = reader.read(chunk, &mut self.string.size);
         let (piece, string) = (&chunk[..end.unwrap_or(chunk.len())], &mut self.string);
         string.start.extend_from_slice(&piece[..piece.len().min(KEY_BYTES_MAX - string.start.len())]);
         // Tools and documents have text under these keys too.
-        string.is_left_out = string.is_left_out && piece.is_ascii() && !piece.contains(&b' ');
+        string.is_left_out =
+            string.is_left_out && !string.size.has_escaped_prose && piece.is_ascii() && !piece.contains(&b' ');
         self.form = if end.is_some() { Form::Json } else { Form::InString(reader) };
         end.map_or(&[], |end| &chunk[end + 1..])
     }
 
     fn read_structure(&mut self, byte: u8) {
+        if byte.is_ascii_whitespace() {
+            return;
+        }
+        // Backends take much for true, such as `1` and `"yes"`.
+        self.is_background |=
+            self.previous == b':' && self.key == Key::Background && !matches!(byte, b'f' | b'n' | b'0');
+        if self.key == Key::Model && self.previous == b'"' && byte != b':' {
+            self.model = unescaped(&self.string.start).unwrap_or_default();
+        }
         match byte {
-            _ if byte.is_ascii_whitespace() => return,
+            // It is UTF-16.
+            0 => self.form = Form::Other,
             b'"' => {
                 self.text_bytes += self.string.text_bytes();
                 self.string.start.clear();
-                (self.string.bytes, self.string.is_left_out) = (0, self.key == Key::OfFile);
+                (self.string.size, self.string.is_left_out) = (TextSize::default(), self.key == Key::OfFile);
                 self.form = Form::InString(JsonString::default());
             }
             b':' => self.end_key(),
@@ -93,7 +106,6 @@ impl Prompt {
             b'}' | b']' => self.depth = self.depth.saturating_sub(1),
             // A prompt can be a list of tokens.
             b'0'..=b'9' if matches!(self.previous, b'[' | b',') => self.text_bytes += BYTES_PER_TOKEN,
-            b't' | b'1' if self.previous == b':' => self.is_background |= self.key == Key::Background,
             _ => {}
         }
         self.previous = byte;
@@ -103,6 +115,7 @@ impl Prompt {
         let written = &self.string.start;
         let unescaped = written.contains(&b'\\').then(|| unescaped(written)).flatten();
         self.key = match unescaped.as_ref().map_or(&written[..], String::as_bytes) {
+            b"model" if self.depth == 1 => Key::Model,
             b"background" if self.depth == 1 => Key::Background,
             key if FILE_KEYS.iter().any(|name| name.as_bytes() == key) => Key::OfFile,
             _ => Key::Other,
@@ -116,18 +129,23 @@ impl Prompt {
         (self.form != Form::Other).then(|| (self.text_bytes + self.string.text_bytes()).div_ceil(BYTES_PER_TOKEN))
     }
 
+    /// Empty if it names none.
+    pub fn model(&self) -> &str {
+        &self.model
+    }
+
     pub fn body_bytes(&self) -> u64 {
         self.body_bytes
     }
 
-    /// Whether it has `background: true`, with which the response comes before the usage.
-    pub fn is_background(&self) -> bool {
-        self.is_background
+    /// Whether it has `background: true`, with which the response comes before the usage; or cannot be read, and so may have that.
+    pub fn may_be_background(&self) -> bool {
+        self.is_background || self.form == Form::Other
     }
 }
 
 impl Text {
     fn text_bytes(&self) -> u64 {
-        if self.is_left_out { 0 } else { self.bytes }
+        if self.is_left_out { 0 } else { self.size.bytes }
     }
 }

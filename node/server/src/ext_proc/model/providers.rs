@@ -116,7 +116,7 @@ pub(super) const MODELS: [&str; 5] =
 
 /// The answers that a call generates side by side. Usage next to one of them is only that so far, until it has finished.
 pub(super) const CHOICES: [&str; 2] = ["/choices/*", "/candidates/*"];
-pub(super) const FINISH_REASONS: [&str; 2] = ["/choices/*/finish_reason", "/candidates/*/finishReason"];
+pub(super) const FINISH_REASONS: [&str; 3] = ["/choices/*/finish_reason", "/candidates/*/finishReason", "/stopReason"];
 pub(super) const CHOICE_INDEXES: [&str; 2] = ["/choices/*/index", "/candidates/*/index"];
 
 pub(super) const ERRORS: [&str; 2] = ["/error", "/response/error"];
@@ -124,7 +124,7 @@ pub(super) const ERRORS: [&str; 2] = ["/error", "/response/error"];
 pub(super) const ERROR_MESSAGE: &str = "/message";
 
 /// What a model has generated, for the estimate. Events that repeat earlier text are left out.
-pub(super) const TEXTS: [&str; 30] = [
+pub(super) const TEXTS: [&str; 34] = [
     // OpenAI.
     "/choices/*/delta/content",
     "/choices/*/delta/refusal",
@@ -148,6 +148,11 @@ pub(super) const TEXTS: [&str; 30] = [
     "/delta/reasoningContent/text",
     "/content/*/text",
     "/output/message/content/*/text",
+    // Other models of Bedrock's `InvokeModel`: Nova, Llama, Titan and Mistral.
+    "/contentBlockDelta/delta/text",
+    "/generation",
+    "/outputText",
+    "/outputs/*/text",
     // Gemini.
     "/candidates/*/content/parts/*/text",
     "/candidates/*/content/parts/*/functionCall/args",

@@ -8,6 +8,8 @@ use crate::ext_proc::head::Headers;
 /// With one of these, a backend may refuse a changed request.
 const SIGNATURES: [&str; 6] =
     ["content-digest", "content-md5", "digest", "repr-digest", "signature", "x-amz-content-sha256"];
+/// The last part of Bedrock's paths, after `/model/NAME`.
+const BEDROCK_CALLS: [&str; 4] = ["converse", "converse-stream", "invoke", "invoke-with-response-stream"];
 /// Of a longer name in a path only the start is kept.
 const MODEL_BYTES_MAX: usize = 256;
 
@@ -17,7 +19,7 @@ pub struct ModelRequest {
     pub(super) endpoint: Endpoint,
     pub(super) is_compressed: bool,
     is_signed: bool,
-    /// Bedrock has it in the path, and not in the response.
+    /// Bedrock has it in the path. Its responses have none, or another name.
     pub(super) model: String,
 }
 
@@ -44,7 +46,9 @@ impl ModelRequest {
         }
         let uri = String::from_utf8_lossy(headers.single(":path").unwrap_or_default());
         let (path, query) = uri.split_once('?').unwrap_or((&uri, ""));
-        let path = path.trim_end_matches('/').replace("%3A", ":").replace("%3a", ":");
+        let path = decoded(path);
+        // Some servers ignore what follows a semicolon.
+        let path = path.split(';').next().unwrap_or_default().trim_end_matches('/');
         let ends_with = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
         let endpoint = match () {
             () if is_upgrade => Endpoint::Upgrade,
@@ -57,7 +61,9 @@ impl ModelRequest {
         let is_signed = headers.all("authorization").any(|value| value.starts_with(b"AWS4-"))
             || query.contains("X-Amz-Signature=")
             || SIGNATURES.iter().any(|name| headers.all(name).next().is_some());
-        let model = path.strip_prefix("/model/").and_then(|rest| rest.rsplit_once('/')).map_or("", |(model, _)| model);
+        let before_call =
+            path.rsplit_once('/').filter(|(_, call)| BEDROCK_CALLS.contains(call)).map(|(before, _)| before);
+        let model = before_call.and_then(|before| before.split_once("/model/")).map_or("", |(_, model)| model);
         let model = model[..model.floor_char_boundary(MODEL_BYTES_MAX)].to_owned();
         Some(Self { endpoint, is_compressed: !headers.is_plain(), is_signed, model })
     }
@@ -80,6 +86,19 @@ impl ModelRequest {
     pub fn is_upgrade(&self) -> bool {
         self.endpoint == Endpoint::Upgrade
     }
+}
+
+/// Without percent-encoding, as a backend reads it.
+fn decoded(path: &str) -> String {
+    let mut pieces = path.split('%');
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        match piece.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest))) {
+            Some((byte, rest)) => text.extend([char::from(byte)].into_iter().chain(rest.chars())),
+            None => text.extend(["%", piece]),
+        }
+    }
+    text
 }
 
 pub(super) fn unmetered(what: &str) -> String {

@@ -17,7 +17,7 @@ pub(super) struct Table {
     pub fields: Vec<Field>,
     pub last_event: LastEvent,
     pub choices: [Place; 2],
-    pub finish_reasons: [Place; 2],
+    pub finish_reasons: [Place; 3],
     pub choice_indexes: [Place; 2],
     pub errors: [Place; 2],
     pub error_message: Place,
@@ -68,7 +68,8 @@ impl Table {
             pointers.add_pattern(pattern, Strings::Keep(Name::Model));
         }
         pointers.add_pattern(format!("{STEPS}/model"), Strings::Keep(Name::OtherModel));
-        let [choices, finish_reasons, choice_indexes, errors] = [CHOICES, FINISH_REASONS, CHOICE_INDEXES, ERRORS]
+        let finish_reasons = FINISH_REASONS.map(|pattern| pointers.add_pattern(pattern, Strings::Skip));
+        let [choices, choice_indexes, errors] = [CHOICES, CHOICE_INDEXES, ERRORS]
             .map(|patterns| patterns.map(|pattern| pointers.add_pattern(pattern, Strings::Skip)));
         let (last_event, error_message) = (LastEvent::new(&mut pointers), pointers.add(ERROR_MESSAGE));
         let pointers = Arc::new(pointers);

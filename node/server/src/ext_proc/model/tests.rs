@@ -69,7 +69,7 @@ fn each_provider_has_its_true_tokens_wherever_its_response_is_cut() {
 fn client_that_leaves_at_any_byte_pays_the_true_tokens_or_at_least_the_minimum() {
     for fixture in fixtures::all() {
         let (name, body) = (fixture.name, &fixture.body);
-        let costs = (0..=body.len()).map(|at| {
+        let costs = (1..=body.len()).map(|at| {
             call("/", &fixture.headers, &[&body[..at]]).finish(LEFT).cost(&usage(Measure::Total, RESERVE), 1)
         });
         let mut costs: Vec<_> = costs.collect();
@@ -132,7 +132,12 @@ fn what_generates_nothing_is_free_and_any_other_success_costs_the_reserve() {
     assert_eq!(total("/v1/files", JSON, r#"{"id":"a"}"#, COMPLETE), unreadable);
     assert_eq!(total("/a?b=/count_tokens", JSON, error, COMPLETE), unreadable);
     assert_eq!(total("/", JSON, r#"{"usage":{"type":"duration","seconds":3}}"#, COMPLETE), unreadable);
-    assert_eq!(total("/count_tokens", EVENTS, "", LEFT), (1, CostOutcome::Interrupted));
+    assert_eq!(total("/", JSON, r#"[{"label":"a"}]"#, COMPLETE), unreadable);
+    assert_eq!(total("/", JSON, format!("[{error}]"), COMPLETE), free);
+    assert_eq!(total("/", EVENTS, "", LEFT), unreadable, "Envoy has sent no body at all");
+    assert_eq!(total("/count_tokens", JSON, "{", LEFT), free);
+    let text = [frame(r#"{"generation":"one two "}"#), frame(r#"{"message":"failed"}"#)].concat();
+    assert_eq!(total("/count_tokens", FRAMES, text, COMPLETE), (2, CostOutcome::Estimated));
     for (path, ending) in [("/count_tokens", COMPLETE), ("/", failed)] {
         assert_eq!(total(path, JSON, r#"{"usage":{"prompt_tokens":8}}"#, ending), (8, CostOutcome::Read));
     }
@@ -153,7 +158,11 @@ fn each_part_of_a_call_has_its_own_model() {
         313
     );
     assert_eq!(cost("/model/us.large-1%3A0/converse", json!({"usage": {"inputTokens": 2}})), 10);
-    assert_eq!(cost("/model/small-1/converse", json!({"model": "other", "usage": {"total_tokens": 2}})), 200);
+    assert_eq!(cost("/bedrock/model/small-1/invoke", json!({"model": "other", "usage": {"input_tokens": 2}})), 2);
+    let mut left = ModelCall::new(request("/", &[]));
+    left.feed_request(br#"{"a":{"model":"b"},"model" : "small-1" ,"c":"model"}"#);
+    assert_eq!(left.finish(LEFT).cost(&weights, 1), 5, "18 bytes for a model that the request names");
+    assert_eq!(cost("/model/small-1/completions", json!({"model": "other", "usage": {"total_tokens": 2}})), 200);
 }
 
 /// What a client pays for this request if it leaves before the response.
@@ -183,6 +192,13 @@ fn estimate_of_a_request_has_its_text_and_not_its_files() {
         assert_eq!(estimate(&chat, body.to_string().as_bytes()), tokens, "{:.60}", body.to_string());
     }
     assert_eq!(estimate(&chat, br#" {"prompt":"\u00e9\u5b57\ud83d\ude42\n\"\\"#), 3, "12 bytes of text");
+    for (escape, tokens) in [(r"\u5b57", 751), (r"\u0020", 251), (r"\n", 251), (r"\u002B", 1), (r"\/", 1)] {
+        assert_eq!(
+            estimate(&chat, format!(r#"{{"a":{{"data":"{}"}}}}"#, escape.repeat(1000)).as_bytes()),
+            tokens,
+            "{escape}"
+        );
+    }
     assert_eq!(estimate(&chat, text.as_bytes()), 1000);
     assert_eq!(estimate(&request("/v1/audio/transcriptions", &[]), text.as_bytes()), 0);
     assert_eq!(estimate(&request("/v1/responses", &[("content-encoding", "gzip")]), &[0x1f; 100]), 100);
@@ -204,6 +220,9 @@ fn work_whose_usage_no_response_reports_is_refused_unless_the_binding_allows_it(
         refusals("/v1/responses", &[], r#"{"background":false,"store":true,"a":{"background":true}}"#),
         [false; 2]
     );
+    for hidden in [r#"{"background":"true"}"#, "\u{1f}compressed", "{\0\"\0"] {
+        assert_eq!(refusals("/v1/responses", &[], hidden), [true, false], "{hidden:?}");
+    }
     assert_eq!(refusals("/v1/images/generations", &[], r#"{"background":true}"#), [false; 2]);
 }
 
@@ -212,6 +231,7 @@ fn only_plain_completions_are_changed() {
     let may_be_changed =
         |path, headers: &[(&str, &str)]| request(path, headers).may_be_changed(&usage(Measure::Total, 1));
     assert!(may_be_changed("/v1/chat/completions?api-version=1", &[]) && may_be_changed("/v1/completions/", &[]));
+    assert!(may_be_changed("/v1/chat%2F%63ompletions;a=%", &[]));
     assert!(!may_be_changed("/v1/messages", &[]) && !may_be_changed("/completions?X-Amz-Signature=a", &[]));
     for header in [("content-encoding", "gzip"), ("authorization", "AWS4-HMAC-SHA256 a"), ("content-digest", "a")] {
         assert!(!may_be_changed("/completions", &[header]), "{header:?}");
@@ -233,7 +253,9 @@ fn passed<E: Edit + Default>(body: &str) -> (String, E) {
 
 #[test]
 fn streamed_request_asks_for_its_usage_and_keeps_all_else() {
+    let padded = format!(r#"{{"stream_options":{{{}}},"stream":true"#, " ".repeat(1100));
     for (sent, expected) in [
+        (&*format!("{padded}}}"), &*format!("{padded},@}}")),
         (r#"{"stream":true}"#, r#"{"stream":true,@}"#),
         (
             "\u{feff} { \"a\" : [1, {\"b\":\"}\"}] ,\n\"stream\" : true }\n",
@@ -258,13 +280,12 @@ fn streamed_request_asks_for_its_usage_and_keeps_all_else() {
 
 #[test]
 fn any_other_request_passes_as_it_is() {
-    let (long_key, long_options) = (format!(r#"{{"{}":1}}"#, "k".repeat(200)), "x".repeat(1100));
+    let long_key = format!(r#"{{"{}":1}}"#, "k".repeat(200));
     for sent in [
         r#"{"stream":false, "a":{"stream":true}, "b":"\"stream\":true"}"#,
         r#"{"stream_options": {"include_usage": true}, "stream": true}"#,
         r#"{"stream":null,"stream_options":{"include_usage":false}}"#,
         r#"{"stream":true,"stream_options":7}"#,
-        &format!(r#"{{"stream_options":{{"a":"{long_options}"}},"stream":true}}"#),
         &long_key,
         r#"[{"stream":true}]"#,
         r#"{"stream":true,"stream_opt"#,

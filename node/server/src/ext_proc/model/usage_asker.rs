@@ -7,14 +7,14 @@ use std::mem;
 
 use serde_json::{Map, Value, json};
 
-use crate::ext_proc::cost_reader::{JsonString, unescaped};
+use crate::ext_proc::cost_reader::{JsonString, TextSize, unescaped};
 use crate::ext_proc::editor::{Edit, Output};
 
 const OPTIONS: &str = "stream_options";
 /// A longer key is none of ours, even if all of it is escaped.
 const KEY_BYTES_MAX: usize = 96;
-/// Larger options pass unchanged.
-const OPTIONS_BYTES_MAX: usize = 1024;
+/// Larger options pass unchanged, and ours follow them.
+pub(super) const OPTIONS_BYTES_MAX: usize = 1024;
 /// How `stream` is turned off. Backends take much else for true, such as `1` and `"yes"`.
 const FALSE: [&[u8]; 4] = [b":false", b":null", b":0", b":\"false\""];
 
@@ -68,12 +68,12 @@ impl Edit for UsageAsker {
             let used = match (self.part, self.string) {
                 (Part::Rest, _) => return output.push(data),
                 (Part::Key, Some(string)) => self.read_key(string, data, output),
-                (Part::Value(member), Some(string)) => {
+                (Part::Value(_), Some(string)) => {
                     let used = self.read_string(string, data);
-                    self.pass(member, &data[..used], output);
+                    self.pass(&data[..used], output);
                     used
                 }
-                (Part::Value(member), None) => self.read_value(member, data, output),
+                (Part::Value(_), None) => self.read_value(data, output),
                 _ => {
                     self.read_outside_members(byte, output);
                     1
@@ -95,7 +95,7 @@ impl Edit for UsageAsker {
     }
 
     fn end(&mut self, output: &mut Output) {
-        // Options that are still held belong to a body that is not JSON, or the client has repeated them.
+        // Options that are still held belong to a body that is not JSON.
         self.options.clear();
         output.push(&mem::take(&mut self.held));
         self.part = Part::Rest;
@@ -124,7 +124,7 @@ impl UsageAsker {
 
     /// Like the other methods that read, it returns how many bytes it has used.
     fn read_string(&mut self, mut string: JsonString, data: &[u8]) -> usize {
-        let end = string.read(data, &mut 0);
+        let end = string.read(data, &mut TextSize::default());
         self.string = end.is_none().then_some(string);
         end.map_or(data.len(), |end| end + 1)
     }
@@ -154,20 +154,17 @@ impl UsageAsker {
         used
     }
 
-    fn read_value(&mut self, member: Member, data: &[u8], output: &mut Output) -> usize {
+    fn read_value(&mut self, data: &[u8], output: &mut Output) -> usize {
         for (at, &byte) in data.iter().enumerate() {
             match byte {
                 b',' | b'}' if self.depth == 0 => {
-                    self.pass(member, &data[..at], output);
-                    if self.part == Part::Rest {
-                        return at;
-                    }
-                    self.end_member(member, byte, output);
+                    self.pass(&data[..at], output);
+                    self.end_member(byte, output);
                     return at + 1;
                 }
                 b'"' => {
                     self.string = Some(JsonString::default());
-                    self.pass(member, &data[..=at], output);
+                    self.pass(&data[..=at], output);
                     return at + 1;
                 }
                 b'{' | b'[' => self.depth += 1,
@@ -175,44 +172,47 @@ impl UsageAsker {
                 _ => {}
             }
         }
-        self.pass(member, data, output);
+        self.pass(data, output);
         data.len()
     }
 
     /// Takes a piece of a member after its key.
-    fn pass(&mut self, member: Member, piece: &[u8], output: &mut Output) {
-        match member {
-            Member::Options if self.held.len() + piece.len() <= OPTIONS_BYTES_MAX => {
+    fn pass(&mut self, piece: &[u8], output: &mut Output) {
+        match self.part {
+            Part::Value(Member::Options) if self.held.len() + piece.len() <= OPTIONS_BYTES_MAX => {
                 return self.held.extend_from_slice(piece);
             }
-            Member::Options => self.end(output),
-            Member::Stream => {
+            Part::Value(Member::Options) => {
+                self.options.clear();
+                output.push(&mem::take(&mut self.held));
+                self.part = Part::Value(Member::Other);
+                self.note_options(false);
+            }
+            Part::Value(Member::Stream) => {
                 let space = KEY_BYTES_MAX - self.stream_value.len();
                 self.stream_value.extend(piece.iter().filter(|byte| !byte.is_ascii_whitespace()).take(space));
             }
-            Member::Other => {}
+            _ => {}
         }
         output.push(piece);
     }
 
     /// `end` is the comma or the brace after it.
-    fn end_member(&mut self, member: Member, end: u8, output: &mut Output) {
+    fn end_member(&mut self, end: u8, output: &mut Output) {
         let mut has_passed = true;
-        match member {
-            Member::Stream => self.is_stream |= !FALSE.contains(&&mem::take(&mut self.stream_value)[..]),
-            Member::Options => {
+        match self.part {
+            Part::Value(Member::Stream) => self.is_stream |= !FALSE.contains(&&mem::take(&mut self.stream_value)[..]),
+            Part::Value(Member::Options) => {
                 // Of repeated options the last ones count.
                 self.options = mem::take(&mut self.held);
                 has_passed =
                     options_of(&self.options).is_some_and(|options| options.get("include_usage") == Some(&true.into()));
-                if self.asking != Asking::Never {
-                    self.asking = if has_passed { Asking::ByClient } else { Asking::NotYet };
-                }
+                self.note_options(has_passed);
                 if has_passed {
                     output.push(&mem::take(&mut self.options));
                 }
             }
-            Member::Other => {}
+            _ => {}
         }
         if end == b'}' {
             return self.close(has_passed, output);
@@ -223,6 +223,12 @@ impl UsageAsker {
             output.note_change();
         }
         self.part = Part::BeforeKey;
+    }
+
+    fn note_options(&mut self, ask_for_usage: bool) {
+        if self.asking != Asking::Never {
+            self.asking = if ask_for_usage { Asking::ByClient } else { Asking::NotYet };
+        }
     }
 
     fn close(&mut self, needs_comma: bool, output: &mut Output) {

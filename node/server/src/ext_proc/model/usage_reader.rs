@@ -84,6 +84,11 @@ impl UsageReader {
         self.seen.follows_last_event || self.documents.is_done()
     }
 
+    pub fn awaits_usage(&self) -> bool {
+        let has_output = || TABLE.tokens(&self.seen.highest).is_some_and(|(own, _)| own.output > 0);
+        self.seen.choices == Choices::Finished && !(self.seen.usage == Usage::Last && has_output())
+    }
+
     /// `is_complete` says whether the response has ended by itself.
     pub fn finish(mut self, is_complete: bool) -> Reading {
         let seen = &mut self.seen;
@@ -119,7 +124,9 @@ impl UsageReader {
             // An event with text has at least one token.
             estimate: seen.text_bytes.div_ceil(BYTES_PER_TOKEN).max(seen.events_with_text),
             has_error: seen.has_error,
-            is_stream: self.documents.is_stream(),
+            // Other arrays are plain responses.
+            is_stream: self.documents.is_stream()
+                || (self.documents.is_array() && (seen.has_error || seen.text_bytes > 0)),
         }
     }
 }
@@ -127,17 +134,16 @@ impl UsageReader {
 impl Seen {
     fn note_document(&mut self, document: &JsonScanner) {
         let table = &*TABLE;
-        let any =
-            |places: [Place; 2], holds: fn(Found) -> bool| places.into_iter().any(|place| holds(document.at(place)));
+        let any = |places: &[Place], holds: fn(Found) -> bool| places.iter().any(|place| holds(document.at(*place)));
         let (has_usage, has_text) = (self.note_counts(document), self.note_text(document));
         self.choices = match self.choices {
             Choices::Several => Choices::Several,
-            _ if any(table.choice_indexes, |index| index.cost() > Some(0)) => Choices::Several,
-            _ if any(table.finish_reasons, |reason| reason == Found::Text) => Choices::Finished,
+            _ if any(&table.choice_indexes, |index| index.cost() > Some(0)) => Choices::Several,
+            _ if any(&table.finish_reasons, |reason| reason == Found::Text) => Choices::Finished,
             _ if has_text => Choices::Running,
             unchanged => unchanged,
         };
-        let is_running = self.choices != Choices::Finished && any(table.choices, |choice| choice != Found::Nothing);
+        let is_running = self.choices != Choices::Finished && any(&table.choices, |choice| choice != Found::Nothing);
         self.usage = match self.usage {
             Usage::InHeaders => Usage::InHeaders,
             _ if has_usage && is_running => Usage::Current,
@@ -146,7 +152,7 @@ impl Seen {
             unchanged => unchanged,
         };
         self.has_error |=
-            any(table.errors, |error| error != Found::Nothing) || document.at(table.error_message) == Found::Text;
+            any(&table.errors, |error| error != Found::Nothing) || document.at(table.error_message) == Found::Text;
         self.follows_last_event = table.last_event.is(document);
     }
 

@@ -15,7 +15,7 @@ use crate::http::answer::{HandlerResult, bad_request};
 use crate::http::check_json::bounded;
 use crate::http::guard::{Callers, refuse};
 use crate::http::{DECISION_DEADLINE, Doors, answer};
-use crate::template::{self, Claim, DIGEST_DIGITS, RequestHead};
+use crate::template::{self, Claim, RequestHead};
 
 /// Marks a parameter as the value of a key, for keys such as `hits` and `domain`.
 const KEY_PREFIX: &str = "key.";
@@ -163,9 +163,9 @@ impl GivenValues<'_> {
                 Some(KeySource::Constant(value)) if *value != entry.value => {
                     return Err(format!("{key}: binding {name} always sets it to {value:?}; leave it out"));
                 }
-                Some(KeySource::HeaderDigest(_)) if !is_digest(&entry.value) => {
+                Some(KeySource::HeaderDigest(_)) if !KeySource::is_digest(&entry.value) => {
                     let remedy =
-                        format!("give its {DIGEST_DIGITS} hex digits as the accounts list them, and never the secret");
+                        "give its 32 hex digits in lower case, as the accounts list them, and never the secret";
                     return Err(format!("{key}: binding {name} counts by the digest of a header; {remedy}"));
                 }
                 Some(_) if self.given[..at].iter().any(|earlier| Self::key(earlier) == key) => {
@@ -192,12 +192,6 @@ impl GivenValues<'_> {
         };
         Ok(binding.keys.iter().map(entries).collect::<Result<Vec<_>, _>>()?.concat())
     }
-}
-
-/// An empty one stands for a request without the header.
-fn is_digest(text: &str) -> bool {
-    text.is_empty()
-        || (text.len() == DIGEST_DIGITS && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')))
 }
 
 /// A request that has the same value in every source.
