@@ -6,8 +6,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
 
-use super::quota_binding::HEADER_NAME;
-
+/// The characters of a token in RFC 9110.
+pub(super) const HEADER_NAME: &str = "^[-!#$%&'*+.^_`|~0-9A-Za-z]+$";
 pub(crate) const MODEL_BYTES_MAX: usize = 128;
 pub(crate) const NO_RESERVE: &str = "is missing; give the amount to reserve for each request, as in reserve: 4000";
 pub(crate) const NO_NAME: &str = "is missing; give the JSON pointer, or the name of the header";

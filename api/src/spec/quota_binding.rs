@@ -5,6 +5,7 @@ use quorate_limits::binding::Binding;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use super::binding_cost::HEADER_NAME;
 use super::{API_VERSION, ClusterRef, CostSpec, ENTRIES_MAX, PolicyMetadata, default_domain};
 use crate::duration::Duration;
 
@@ -19,8 +20,6 @@ pub(crate) const NO_NAMESPACE: &str = "is not supported: a binding targets route
 pub(crate) const NO_SECTION: &str = "is not supported: a binding targets whole routes; leave it out, and match on a key from Path or Method in the policy";
 pub(crate) const ONLY_WITH_MODEL_USAGE: &str = "is only valid with a cost from ModelUsage; leave it out";
 const HAS_MODEL_USAGE: &str = "(has(self.costs) && self.costs.exists(cost, cost.from == 'ModelUsage'))";
-/// The characters of a token in RFC 9110.
-pub(super) const HEADER_NAME: &str = "^[-!#$%&'*+.^_`|~0-9A-Za-z]+$";
 
 /// A `QuotaBinding` as the HTTP API shows it: the resource without what only Kubernetes knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
