@@ -129,7 +129,7 @@ impl<'a> Shop<'a> {
     /// status, or `None` if the stream was cut.
     pub fn start_streams(&self, route: &str, token: &str, count: usize) -> JoinSet<Option<u16>> {
         let stream = async |mut client: Client| {
-            let response = client.get("/held").await.ok()?;
+            let response = client.post("/held", &Value::Null).await.ok()?;
             (response.status != 200 || response.text().ends_with("[DONE]\n\n")).then_some(response.status)
         };
         self.clients(route, token, count).into_iter().map(stream).collect()
