@@ -112,8 +112,9 @@ async fn from_0_4_new_sources_wait_for_all_members() {
     assert_equal_states(&cluster).await;
 
     for node in &cluster.nodes()[1..] {
-        upgrade(node).await;
+        node.set_program(None);
     }
+    cluster.start_nodes(..).await;
     wait_for_level(cluster.nodes(), LATEST).await;
     for change in newer.concat() {
         send(old, change).await.expect_status(200);
