@@ -250,6 +250,7 @@ install_group() {
   periods) tzdata ;;
   page) debian chromium=chromium /usr/share/fonts/truetype/dejavu=fonts-dejavu-core node=nodejs npm=npm ;;
   alerts)
+    debian curl=curl
     type -P prometheus >/dev/null || unpack prometheus usr/bin/prometheus
     type -P promtool >/dev/null || promtool_of_distribution
     ;;

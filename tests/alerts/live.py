@@ -33,6 +33,21 @@ spec:
   - { name: day, algorithm: FixedWindow, limit: 10, window: 24h }
   - { name: credit, algorithm: Balance, limit: 1000 }
   accounts: {}
+---
+apiVersion: quorate.dev/v1alpha1
+kind: QuotaPolicy
+metadata: { name: tokens, namespace: shop }
+spec:
+  domain: llm
+  limits: [{ name: day, algorithm: FixedWindow, limit: 1000000, window: 24h, unit: tokens }]
+---
+apiVersion: quorate.dev/v1alpha1
+kind: QuotaBinding
+metadata: { name: llm, namespace: shop }
+spec:
+  domain: llm
+  keys: [{ key: client_id, from: Header, name: X-Client-Id }]
+  costs: [{ unit: tokens, reserve: 10, from: ModelUsage }]
 """
 # What fires when two of three nodes are gone. The others have no leader, and leave requests undecided.
 EXPECTED = {"QuorateNoLeader", "QuorateNodeDown", "QuorateRequestsUndecided", "QuorateRequestsOftenUndecided"}
@@ -67,6 +82,28 @@ def until(what, condition, seconds=60):
         if time.monotonic() > end:
             sys.exit(f"timed out: {what}: {missing}")
         time.sleep(0.1)
+
+
+def call_model():
+    """Sends what Envoy's external processing sends for a call to a model, whose request lacks the binding's key."""
+
+    def field(number, *parts):
+        """Of protobuf, with less than 128 bytes."""
+        return bytes([number << 3 | 2, sum(map(len, parts))]) + b"".join(parts)
+
+    def headers(name, value):
+        return field(1, field(1, field(1, name), field(3, value)))
+
+    end_of_stream = bytes([2 << 3, 1])
+    body = field(5, field(1, b'{"usage":{"total_tokens":1}}'), end_of_stream)
+    messages = [field(2, headers(b":method", b"POST")), field(3, headers(b":status", b"200")), body]
+    url = f"http://{HOST}:21201/envoy.service.ext_proc.v3.ExternalProcessor/Process"
+    subprocess.run(
+        ["curl", "--silent", "--fail", "--http2-prior-knowledge", "--noproxy", "*", "--data-binary", "@-", url,
+         "--header", "content-type: application/grpc", "--header", "x-quorate-binding: shop/llm"],
+        input=b"".join(len(message).to_bytes(5, "big") + message for message in messages),
+        stdout=subprocess.DEVNULL, check=True, timeout=30,
+    )
 
 
 def start_node(program, folder, number):
@@ -184,6 +221,7 @@ def test_nodes(cleanup, folder, program):
         load([1, 2, 3], 60)
         report = {"descriptors": [[{"key": "client_id", "value": "reporter"}]], "hits": 1, "id": "once"}
         get(f"http://{HOST}:21001/v1/report", "POST", json.dumps(report).encode())
+        call_model()
         with socket.create_connection((HOST, 21401), timeout=10) as redis:
             redis.sendall(b"PING\r\n")
             redis.recv(16)
