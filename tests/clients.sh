@@ -2,6 +2,7 @@
 # Runs the cases in tests/clients through all client libraries. Arguments are passed to pytest: `-k 'rust and answers'`.
 # DRIVERS names the drivers to build, by default "go typescript rust". With RATELIMITER_BIN, the node is not built.
 # The topic old_nodes needs a build of that release, so it runs alone, with PREVIOUS=0.3.0.
+# With CHECK_DURATIONS=1, it instead measures how fast the libraries fail open. That needs an idle machine.
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 folder=$target/clients
@@ -11,9 +12,13 @@ if [ -z "${RATELIMITER_BIN:-}" ]; then
   build --bin ratelimiter
   export RATELIMITER_BIN=$target/debug/ratelimiter
 fi
-tests/previous-release.sh >/dev/null
-topics=(--deselect 'test_cases.py::test[old_nodes-')
-[[ ${PREVIOUS:-} != 0.3.0 ]] || topics=(-k old_nodes)
+if [[ ${CHECK_DURATIONS:-} ]]; then
+  selection=(--capture=no load_under_faults.py)
+else
+  tests/previous-release.sh >/dev/null
+  selection=(--deselect 'test_cases.py::test[old_nodes-')
+  [[ ${PREVIOUS:-} != 0.3.0 ]] || selection=(-k old_nodes)
+fi
 
 for driver in ${DRIVERS-go typescript rust}; do
   case $driver in
@@ -35,4 +40,4 @@ fi
 
 export CARGO_TARGET_DIR=$target PYTHONDONTWRITEBYTECODE=1
 cd tests/clients
-exec "$folder/venv/bin/pytest" --quiet -o "cache_dir=$folder/pytest" "${topics[@]}" "$@"
+exec "$folder/venv/bin/pytest" --quiet -o "cache_dir=$folder/pytest" "${selection[@]}" "$@"

@@ -18,7 +18,7 @@ def fill(value: Any, variables: dict[str, Any]) -> Any:
         return found
 
     if isinstance(value, dict):
-        return {name: fill(each, variables) for name, each in value.items()}
+        return {fill(name, variables): fill(each, variables) for name, each in value.items()}
     if isinstance(value, list):
         return [fill(each, variables) for each in value]
     if not isinstance(value, str):

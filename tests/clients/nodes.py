@@ -3,7 +3,7 @@
 import socket
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
@@ -49,14 +49,19 @@ class Nodes:
         self.killed = names
 
 
-@contextmanager
-def start_nodes(kind: str, directory: Path) -> Iterator[Nodes]:
-    """Runs a cluster of a kind that README.md lists."""
-    count = {"one node": 1, "three nodes": 3, "tokens": 1, "release 0.3.0": 1, "release 0.4.0": 1}[kind]
-    release = kind.partition("release ")[2]
-    program = str(TARGET / "releases" / release / "ratelimiter") if release else cluster.PROGRAM
+def policy_file(release: str | None = None) -> str:
+    """Returns the policies that the nodes of a release accept."""
     policies = POLICIES["every release"] + ([] if release == "0.3.0" else POLICIES["since 0.4"])
     documents = [{"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaPolicy", **policy} for policy in policies]
+    return yaml.safe_dump_all(documents)
+
+
+@contextmanager
+def start_nodes(kind: str, release: str | None, directory: Path) -> Iterator[Nodes]:
+    """Runs a cluster of a kind that README.md lists, with the nodes of a release or of this checkout."""
+    count = {"one node": 1, "three nodes": 3, "three nodes and a spare": 3, "tokens": 1}[kind]
+    program = str(TARGET / "releases" / release / "ratelimiter") if release else cluster.PROGRAM
+    policies = policy_file(release)
     # Without the web UI, an open data port serves no accounts.
     settings, token = {"UI": "false"}, ""
     if kind == "tokens":
@@ -66,9 +71,13 @@ def start_nodes(kind: str, directory: Path) -> Iterator[Nodes]:
         settings["TOKENS_FILE"], token = str(directory / "tokens"), max(created.stderr.split(), key=len)
     with (
         patch.object(cluster, "PROGRAM", program),
-        cluster.Cluster(directory, yaml.safe_dump_all(documents), count, settings) as running,
+        cluster.Cluster(directory, policies, count, settings) as running,
         socket.socket() as closed,
+        ExitStack() as spares,
     ):
         # It refuses connections because it does not listen, and no other program can take its port.
         closed.bind(("127.0.0.1", cluster.free_port()))
-        yield Nodes(running, token, closed.getsockname()[1])
+        nodes = Nodes(running, token, closed.getsockname()[1])
+        if kind == "three nodes and a spare":
+            nodes.urls["spare"] = spares.enter_context(cluster.Cluster(directory / "spare", policies, 1)).urls[0]
+        yield nodes

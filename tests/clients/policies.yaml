@@ -16,6 +16,13 @@ every release:
   spec: {domain: others, limits: *thousand}
 - metadata: {name: open}
   spec: {domain: open, onUnavailable: Allow, limits: *thousand}
+# For load that no limit denies.
+- metadata: {name: busy}
+  spec:
+    domain: busy
+    limits: &million [{name: hour, algorithm: FixedWindow, limit: 1000000, window: 1h}]
+- metadata: {name: busy-open}
+  spec: {domain: busy-open, onUnavailable: Allow, limits: *million}
 - metadata: {name: slots}
   spec:
     domain: slots

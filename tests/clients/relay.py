@@ -1,9 +1,10 @@
-"""The network between the clients of one case and the nodes. It records requests, and loses or holds back answers."""
+"""The network between the clients of one case and the nodes. It records requests, and causes and ends faults."""
 
 import asyncio
 import json
 import math
 import re
+import socket
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -12,11 +13,14 @@ from urllib.parse import urlsplit
 
 from cluster import free_port
 from drivers import Json
+from traffic import Exchange
 
 OTHERS = "others"
-"""The domain of the checks that the runner adds. Faults and counts ignore requests that contain nothing else."""
+"""The domain of the checks that the runner adds. Counts, losses and holds ignore requests with nothing else."""
 BLOCKER = {"key": "role", "value": "blocker"}
 """Marks a check of `OTHERS` that is not answered until `blocks` is false."""
+
+Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 @dataclass
@@ -41,20 +45,8 @@ class Message:
         return Message(re.sub(rb"(?i)(?<=content-length: )\d+", b"%d" % len(body), self.head), self.headers, body)
 
 
-@dataclass
-class Exchange:
-    """A request, and what its client learned from the answer."""
-
-    node: str
-    is_combined: bool
-    bodies: list[Json]
-    """The case's own calls in it."""
-    role: str | None = None
-    resends: int = 0
-
-
 class Relay:
-    """Listens on one port for each node."""
+    """Listens on one port for each node. `close` ends it."""
 
     def __init__(self) -> None:
         self.exchanges: list[Exchange] = []
@@ -64,31 +56,52 @@ class Relay:
         self.losses: float = 0
         """How many more answers are lost after the node has sent them."""
         self.hold_after: float = math.inf
-        """How many more calls are answered. The next answer is held back, and later requests wait before the node."""
+        """How many more calls are answered. The next answer is held back, and later calls wait before the node."""
         self.is_holding = False
+        self.frozen: set[str] = set()
+        """All requests to these nodes wait before the node. With `probes` in it, so do the probes to any node."""
+        self.first: str | None = None
+        """The node that gets the next call, whichever port the client chooses: the two nodes swap their ports."""
         self.code: Any = None
         """Replaces the codes of the nodes' errors."""
         self._changed = asyncio.Event()
-        self._servers: dict[str, asyncio.Server] = {}
-        self._connections: dict[asyncio.Task[None], str] = {}
+        self._node_ports: dict[str, int] = {}
+        self._nodes: dict[int, str] = {}
+        """The node behind each port of the relay."""
+        self._listeners: dict[int, asyncio.Server | socket.socket] = {}
+        """A plain socket refuses connections, and keeps other programs from taking the port until `resume`."""
+        self._connections: dict[asyncio.Task[None], int] = {}
 
     async def listen(self, node: str, url: str) -> str:
         """Returns the URL that leads to a node."""
-        if node not in self._servers:
-            self._servers[node] = await asyncio.start_server(
-                lambda *streams: self._serve(node, urlsplit(url).port, *streams), "127.0.0.1", free_port(), backlog=2048
-            )
-        return f"http://127.0.0.1:{self._servers[node].sockets[0].getsockname()[1]}"
+        if node not in self._node_ports:
+            port = free_port()
+            self._node_ports[node], self._nodes[port], self._listeners[port] = urlsplit(url).port, node, bind(port)
+            await self.resume(node)
+        return f"http://127.0.0.1:{self._ports(node)[0]}"
 
     async def stop(self, *nodes: str) -> None:
-        """Refuses connections to these nodes, or to all, and closes those that exist."""
-        nodes = nodes or tuple(self._servers)
-        for node in self._servers.keys() & nodes:
-            self._servers.pop(node).close()
-        connections = [connection for connection, node in self._connections.items() if node in nodes]
+        """Refuses connections to these nodes, and closes those that exist."""
+        ports = self._ports(*nodes)
+        for port in ports:
+            self._listeners[port].close()
+            self._listeners[port] = bind(port)
+        connections = [connection for connection, port in self._connections.items() if port in ports]
         for connection in connections:
             connection.cancel()
         await asyncio.gather(*connections)
+
+    async def resume(self, node: str) -> None:
+        """Accepts connections to a stopped node again."""
+        (port,) = self._ports(node)
+        self._listeners[port] = await asyncio.start_server(
+            lambda *streams: self._serve(port, *streams), sock=self._listeners[port], backlog=2048
+        )
+
+    async def close(self) -> None:
+        await self.stop(*self._node_ports)
+        for listener in self._listeners.values():
+            listener.close()
 
     def release(self) -> None:
         """Ends `hold_after`, and delivers what was held back."""
@@ -104,31 +117,36 @@ class Relay:
         while not condition():
             await self._changed.wait()
 
-    async def _serve(self, node: str, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._connections[asyncio.current_task()] = node
-        writers = [writer]
+    def _ports(self, *nodes: str) -> list[int]:
+        return [port for port, node in self._nodes.items() if node in nodes]
+
+    async def _serve(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._connections[asyncio.current_task()] = port
+        upstreams: dict[str, Streams] = {}
         with suppress(OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
-            from_node, to_node = await asyncio.open_connection("127.0.0.1", port)
-            writers.append(to_node)
-            while response := await self._exchange(node, await Message.read(reader), from_node, to_node):
+            while response := await self._exchange(port, await Message.read(reader), upstreams):
                 writer.write(response.head + response.body)
-        for each in writers:
+        for each in [writer, *(to_node for _, to_node in upstreams.values())]:
             each.close()
         del self._connections[asyncio.current_task()]
 
-    async def _exchange(
-        self, node: str, request: Message, from_node: asyncio.StreamReader, to_node: asyncio.StreamWriter
-    ) -> Message | None:
+    async def _exchange(self, port: int, request: Message, upstreams: dict[str, Streams]) -> Message | None:
         """Returns the node's response, or None if it is lost."""
         body = json.loads(request.body or "{}")
-        own = [each for each in body.get("requests", [body]) if each.get("domain") != OTHERS]
-        exchange = Exchange(node, "requests" in body, own)
+        exchange = self._record(port, request, body)
+        node, own = exchange.node, exchange.bodies
         is_blocker = body.get("domain") == OTHERS and BLOCKER in body["descriptors"][0]
-        self.exchanges.append(exchange)
         self.blockers += is_blocker
         self.notify()
-        await self.until(lambda: not (is_blocker and self.blocks or own and self.is_holding))
 
+        def must_wait() -> bool:
+            is_frozen = node in self.frozen or (exchange.probe is not None and "probes" in self.frozen)
+            return is_frozen or (is_blocker and self.blocks) or (bool(own) and self.is_holding)
+
+        await self.until(lambda: not must_wait())
+        if node not in upstreams:
+            upstreams[node] = await asyncio.open_connection("127.0.0.1", self._node_ports[node])
+        from_node, to_node = upstreams[node]
         to_node.write(request.head + request.body)
         response = await Message.read(from_node)
         if own:
@@ -139,6 +157,36 @@ class Relay:
             if self.losses > 0:
                 self.losses -= 1
                 return None
-        exchange.role = response.headers.get("quorate-role")
-        exchange.resends = response.body.count(b'{"resend":true}')
+        exchange.is_answered, exchange.role = True, response.headers.get("quorate-role")
+        if b'{"resend":true}' in response.body:
+            replies = zip(body["requests"], json.loads(response.body)["responses"], strict=True)
+            exchange.resends = sum(is_own(check) and "resend" in reply for check, reply in replies)
+        self.notify()
         return response if self.code is None else response.with_code(self.code)
+
+    def _record(self, port: int, request: Message, body: Json) -> Exchange:
+        if request.headers.get("quorate-probe") == "true":
+            exchange = Exchange(self._nodes[port], probe=body)
+        elif request.head.startswith(b"GET /health "):
+            exchange = Exchange(self._nodes[port], is_health_check=True)
+        else:
+            own = list(filter(is_own, body.get("requests", [body])))
+            if own and self.first:
+                (usual_port,) = self._ports(self.first)
+                self._nodes[usual_port], self._nodes[port], self.first = self._nodes[port], self.first, None
+            timeout = request.headers.get("quorate-timeout")
+            exchange = Exchange(self._nodes[port], own, is_combined="requests" in body, timeout=timeout)
+        self.exchanges.append(exchange)
+        return exchange
+
+
+def is_own(call: Json) -> bool:
+    return call.get("domain") != OTHERS
+
+
+def bind(port: int) -> socket.socket:
+    bound = socket.socket()
+    # Connections of the port's previous listener may still be closing.
+    bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    bound.bind(("127.0.0.1", port))
+    return bound

@@ -1,18 +1,19 @@
 """Takes the steps of one case through one driver. README.md describes each step."""
 
 import asyncio
-import itertools
 import json
 import math
+import sys
 import uuid
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 
 from cluster import HTTP
 from drivers import Driver, Json
-from expectations import differences, fill
+from expectations import differences, fill, matches
 from nodes import Nodes
-from relay import BLOCKER, OTHERS, Exchange, Relay
+from relay import BLOCKER, OTHERS, Relay
+from traffic import Exchange, summarize
 
 CLIENT = {"nodes": ["leader"], "timeoutMs": 60_000, "combine": True, "preferLeader": True, "onUnavailable": "error"}
 CHARGE = {"domain": "hourly", "descriptors": [{"client_id": "$key"}], "hits": 1}
@@ -26,7 +27,12 @@ DEFAULTS = {
     "periods": {"complete": False},
     "events": {"after": ""},
     "cancel": {},
+    "observed": {},
+    "close": {"wait": False},
+    "addressKey": {},
 }
+POLL_SECONDS = 0.1
+"""The pause between two calls of a step that waits for the state of a client."""
 OTHERS_LIMIT = 1000
 OTHERS_ON_EACH_SIDE = 3
 
@@ -47,12 +53,16 @@ class Run:
         self._client: Json = {}
         self._counted = 0
         """How many exchanges the `sent` steps have covered."""
+        self._unmet: list[str] = []
+        """What the current step still waits for. It explains a case that runs out of time."""
         self._started: dict[str, asyncio.Future[Json]] = {}
         self._others: list[tuple[int, asyncio.Future[Json]]] = []
         year = datetime.now(UTC).year
         self._variables = {
             "key": f"key-{uuid.uuid4().hex}",
+            "unit": f"unit-{uuid.uuid4().hex[:12]}",
             "token": nodes.token,
+            "closed": nodes.urls["closed"].removeprefix("http://"),
             "thisYear": int(datetime(year, 1, 1, tzinfo=UTC).timestamp()),
             "nextYear": int(datetime(year + 1, 1, 1, tzinfo=UTC).timestamp()),
             "long": "x" * 300,
@@ -63,29 +73,50 @@ class Run:
         await self._step_client({"client": self._case.get("client", {})})
         for number, step in enumerate(self._case["steps"], 1):
             try:
-                kind = next(iter(step))
+                kind, self._unmet = next(iter(step)), []
                 await (self._step_call if kind in DEFAULTS else getattr(self, f"_step_{kind}"))(step)
             except BaseException as error:
+                for difference in self._unmet:
+                    error.add_note(difference)
                 error.add_note(f"in step {number}, sent {step.get('how', self._how)}: {json.dumps(step)}")
                 raise
         await self._verify_others()
 
     async def close(self) -> None:
-        await self._relay.stop()
+        await self._relay.close()
 
     async def _step_client(self, step: Json) -> None:
         options = fill({**CLIENT, "combine": self._how != "singly", **step["client"]}, self._variables)
         urls = [await self._url(node) for node in options.pop("nodes")]
         self._client = {"op": "client", "urls": urls, **options}
-        self._verify({}, await self._driver.start([self._client])[0])
+        self._variables["open"] = 0
+        self._verify(step.get("expect", {}), await self._driver.start([self._client])[0])
 
     async def _url(self, node: str) -> str:
         url = self._nodes.urls[node]
         return url if node == "closed" else await self._relay.listen(node, url)
 
     async def _step_call(self, step: Json) -> None:
+        if "repeatUntil" in step:
+            await self._repeat_until(step)
+            return
         for _ in range(step.get("repeat", 1)):
             await self._step_together({**step, "together": [step]})
+
+    async def _repeat_until(self, step: Json) -> None:
+        """Awaits a state of the client that only its calls show. No result may differ from the step's `expect`."""
+        wanted = fill(step["repeatUntil"], self._variables)
+        while True:
+            first = len(self._relay.exchanges)
+            result = await self._driver.start([self._call(step)])[0]
+            self._count(result)
+            if "expect" in step:
+                self._verify(step["expect"], result)
+            was_sent = any(exchange.bodies for exchange in self._relay.exchanges[first:])
+            actual = {**flatten(result), "wasSent": was_sent, "sent": self._sent()}
+            if self._is_met(wanted, actual):
+                return
+            await asyncio.sleep(POLL_SECONDS)
 
     async def _step_together(self, step: Json) -> None:
         members = step["together"]
@@ -105,6 +136,24 @@ class Run:
     async def _step_await(self, step: Json) -> None:
         self._conclude(step, step["await"], await self._started[step["await"]])
 
+    async def _step_running(self, step: Json) -> None:
+        call = self._started[step["running"]]
+        assert not call.done(), f"the call has ended with {call.result()}"
+
+    async def _step_pause(self, step: Json) -> None:
+        await asyncio.sleep(step["pause"] / 1000)
+
+    async def _step_warned(self, step: Json) -> None:
+        words, expected = fill(step["warned"], self._variables), step.get("lines", "1..1000")
+        while True:
+            result = await self._driver.start([{"op": "warnings"}])[0]
+            self._verify({}, result)
+            lines = [line for line in result["ok"].get("lines") or [] if all(word in line for word in words)]
+            if lines or expected == 0:
+                assert matches(expected, len(lines)), f"expected {expected} of these warnings: {lines}"
+                return
+            await asyncio.sleep(POLL_SECONDS)
+
     async def _step_crowd(self, step: Json) -> None:
         call = self._call(step["crowd"])
         results = self._driver.start([dict(call) for _ in range(step["size"])])
@@ -118,27 +167,36 @@ class Run:
                 self._relay.hold_after = calls
             case {"stop": node}:
                 await self._relay.stop(node)
+            case {"resume": node}:
+                await self._relay.resume(node)
+            case {"freeze": node}:
+                self._relay.frozen.add(node)
+            case {"thaw": node}:
+                self._relay.frozen.remove(node)
+                self._relay.notify()
+            case {"first": node}:
+                self._relay.first = node
             case {"code": code}:
                 self._relay.code = code
             case "release":
                 self._relay.release()
             case unknown:
-                raise ValueError(f"relay: {unknown} is not valid; use lose, holdAfter, stop, code or release")
+                raise ValueError(f"relay: {unknown} is not valid; README.md lists what the relay does")
 
     async def _step_until(self, step: Json) -> None:
         if step["until"] == "held":
             await self._relay.until(lambda: self._relay.is_holding)
         else:
-            await self._relay.until(lambda: len(self._uncounted()) >= step["until"]["requests"])
+            at_least = {name: f"{count}..{sys.maxsize}" for name, count in step["until"].items()}
+            await self._relay.until(lambda: self._is_met(at_least, self._sent()))
 
     async def _step_sent(self, step: Json) -> None:
-        self._verify(step["sent"], {"ok": summarize(self._uncounted())})
+        self._verify(step["sent"] or {}, {"ok": self._sent()})
         self._counted = len(self._relay.exchanges)
 
     async def _step_fault(self, _: Json) -> None:
         await self._fault()
-        if self._nodes.killed:
-            await self._relay.stop(*self._nodes.killed)
+        await self._relay.stop(*self._nodes.killed)
 
     async def _step_policy(self, step: Json) -> None:
         key = self._variables["key"]
@@ -203,18 +261,33 @@ class Run:
 
     def _conclude(self, step: Json, name: str | None, result: Json) -> None:
         self.results.append(result)
+        self._count(result)
         if name:
             self._variables[name] = {**self._variables.get(name, {}), **result.get("ok", {}), **result.get("error", {})}
         self._verify(step.get("expect", {}), result)
 
+    def _count(self, result: Json) -> None:
+        decision = result.get("ok", {})
+        self._variables["open"] += bool(decision.get("admitted") and decision.get("unavailable"))
+
+    def _is_met(self, wanted: Json, actual: Json) -> bool:
+        self._unmet = list(differences(wanted, actual))
+        return not self._unmet
+
     def _verify(self, expected: Json, result: Json, what: str = "result") -> None:
         expected = fill(expected, self._variables)
-        actual = {**result.get("ok", {}), "error": result.get("error")}
-        found = list(differences({"error": None, **expected}, actual, what))
+        alternatives = [{"error": None, **each} for each in expected.get("anyOf", [expected])]
+        wanted = {"anyOf": alternatives} if "anyOf" in expected else alternatives[0]
+        found = list(differences(wanted, flatten(result), what))
         assert not found, "\n".join([*found, json.dumps(result)[:2000]])
 
-    def _uncounted(self) -> list[Exchange]:
-        return [exchange for exchange in self._relay.exchanges[self._counted :] if exchange.bodies]
+    def _sent(self) -> Json:
+        return summarize(self._relay.exchanges[self._counted :])
+
+
+def flatten(result: Json) -> Json:
+    """Returns a driver's result in the form of an expectation."""
+    return {**result.get("ok", {}), "error": result.get("error")}
 
 
 def was_rejected_locally(result: asyncio.Future[Json]) -> bool:
@@ -228,18 +301,3 @@ async def tally(pending: list[asyncio.Future[Json]]) -> Json:
     admitted = sum(bool(result.get("ok", {}).get("admitted")) for result in results)
     denied = len(results) - admitted - len(undecided)
     return {"ok": {"admitted": admitted, "denied": denied, "undecided": len(undecided), "example": undecided[:1]}}
-
-
-def summarize(exchanges: list[Exchange]) -> Json:
-    """Returns what a `sent` step can expect."""
-    bodies = [body for exchange in exchanges for body in exchange.bodies]
-    stays = ((one.role == "leader") == (one.node == next.node) for one, next in itertools.pairwise(exchanges))
-    return {
-        "requests": len(exchanges),
-        "combined": sum(exchange.is_combined for exchange in exchanges),
-        "resends": sum(exchange.resends for exchange in exchanges),
-        "calls": len(bodies),
-        "ids": len({body["id"] for body in bodies if body.get("id")}),
-        "followsLeader": all(stays) and any(exchange.role == "leader" for exchange in exchanges),
-        "route": [f"{exchange.node} said {exchange.role}" for exchange in exchanges[:20]],
-    }

@@ -16,7 +16,7 @@ CASE_SECONDS_MAX = 150
 RUNS_MAX = 20
 """How often a case begins before the runner concludes that a library does not combine."""
 CONCURRENT_CASES_MAX = 4
-"""For each library. Cases that share a fault all run concurrently."""
+"""For each library. Cases that share a fault, or that mostly wait, all run concurrently."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -34,6 +34,7 @@ class Trial:
 def load_trials() -> list[Trial]:
     paths = sorted(Path(__file__).with_name("cases").glob("*.yaml"))
     topics = [{"name": path.stem, **yaml.safe_load(path.read_text())} for path in paths]
+    topics += [with_release(topic, topic["alsoRelease"]) for topic in topics if "alsoRelease" in topic]
     return [
         Trial(topic, case, library)
         for topic in topics
@@ -41,6 +42,12 @@ def load_trials() -> list[Trial]:
         for library in COMMANDS
         if library not in case.get("except", [])
     ]
+
+
+def with_release(topic: Json, release: str) -> Json:
+    """Returns the topic for nodes of an earlier release."""
+    cases = [case for case in topic["cases"] if release not in case.get("except", [])]
+    return {**topic, "name": f"{topic['name']}_{release.replace('.', '_')}", "release": release, "cases": cases}
 
 
 class TopicRun:
@@ -73,7 +80,8 @@ class TopicRun:
 
     async def _run_library(self, library: str) -> None:
         trials = [trial for trial in self._trials if trial.library == library]
-        turns = asyncio.Semaphore(len(trials) if self._fault else CONCURRENT_CASES_MAX)
+        all_at_once = self._fault or trials[0].topic.get("mostlyWaits")
+        turns = asyncio.Semaphore(len(trials) if all_at_once else CONCURRENT_CASES_MAX)
         try:
             async with run_driver(library) as driver:
                 await asyncio.gather(*(self._run_trial(trial, driver, turns) for trial in trials))

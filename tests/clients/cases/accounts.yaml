@@ -131,18 +131,30 @@ cases:
   - {account: {policy: $key/own, key: {client_id: $key, team: search}}, expect: {periods: [{used: 7, retired: true}]}}
 
 - name: an adjustment keeps its note and the figures before it
-  except: &without_adjustments_and_lists [go, typescript]
   steps:
   - report: {domain: llm, costs: {usd: 30}}
   - client: {nodes: [admin]}
   - adjust: &payment {policy: default/plan, key: {client_id: $key}, name: credit, id: $key, grant: 50, note: "paid: 5 €"}
     expect: {repeated: false, period: {granted: 50}, before: &before {limit: 100, planLimit: 100, granted: 0, used: 30, reserved: 0}}
   - {adjust: {<<: *payment, note: another}, expect: {repeated: true, before: *before}}
+
+- name: an account lists its adjustments
+  except: [go, typescript]
+  steps:
+  - report: {domain: llm, costs: {usd: 30}}
+  - client: {nodes: [admin]}
+  - adjust: *payment
   - account: {policy: default/plan, key: {client_id: $key}}
     expect: {adjustments: [{id: $key, note: "paid: 5 €", before: *before}]}
 
+- name: an adjustment is repeated and counts once
+  client: {nodes: [admin]}
+  steps:
+  - relay: {lose: 1}
+  - {adjust: *payment, expect: {repeated: true, period: {granted: 50}}}
+  - sent: {calls: 2, ids: 1}
+
 - name: a grant that would make the limit too large has its own code
-  except: *without_adjustments_and_lists
   client: {nodes: [admin]}
   steps:
   - together:
@@ -158,7 +170,7 @@ cases:
   - {adjust: {<<: *large, id: $key-10}, expect: {error: {kind: refused, status: 409, code: out_of_bounds}}}
 
 - name: a list of ended periods says why it is not complete
-  except: *without_adjustments_and_lists
+  except: [go, typescript]
   steps:
   # The policy lacks accounts only for a moment of this year.
   - policy: *own

@@ -36,3 +36,11 @@ cases:
   - fault:
   - {settle: {reservation: $budget.n, hits: 2}, expect: {charged: 2, refunded: 4}}
   - {check: {hits: 0}, expect: {remaining: 8}}
+
+- name: a client that fails open waits for the election
+  client: {<<: *all, onUnavailable: allow}
+  steps:
+  - check: {hits: 10, exactlyOnce: true}
+  - fault:
+  - {check: {exactlyOnce: true}, repeat: 5, expect: {admitted: false, unavailable: false}}
+  - {observed: {}, expect: {admitted: 1, denied: 5, openByClient: 0}}

@@ -1,5 +1,6 @@
 # These nodes send none of the fields that 0.5 has added to reports and accounts, and refuse those of requests.
-cluster: release 0.4.0
+cluster: one node
+release: 0.4.0
 cases:
 - name: a report counts as recorded and the limit as that of the plan
   steps:
@@ -14,14 +15,19 @@ cases:
     expect: {periods: [&period {used: 85, planLimit: 100, keys: null, soft: null, retired: false}]}
   - {events: {namespace: $key}, expect: {events: [{threshold: 80, denied: false, period: *period}]}}
 
-- name: an adjustment needs no note and a list does not claim to be complete
-  except: [go, typescript]
+- name: an adjustment needs no note
   client: {nodes: [admin]}
   steps:
   - policy: *own
   - adjust: &payment {policy: $key/own, key: {client_id: $key}, name: yearly, id: $key, grant: 50}
     expect: {period: {granted: 50, planLimit: 100}, before: null}
   - {adjust: {<<: *payment, note: paid}, expect: {error: {kind: refused, status: 400}}}
+
+- name: a list does not claim to be complete
+  except: [go, typescript]
+  client: {nodes: [admin]}
+  steps:
+  - policy: *own
   - periods: &past {policy: $key/own, endedAfter: 0, endedBy: $thisYear}
     expect: {complete: unknown, pending: [], lost: []}
   - {periods: {<<: *past, complete: true}, expect: {error: {kind: refused, status: 400}}}

@@ -1,5 +1,6 @@
 # These nodes reject a combined request with 400, and do not say whether they lead.
-cluster: release 0.3.0
+cluster: one node
+release: 0.3.0
 cases:
 - name: rejected combined checks are sent singly and so are later ones
   steps:

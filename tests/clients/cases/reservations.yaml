@@ -90,3 +90,14 @@ cases:
   - {reserve: {domain: llm, costs: {tokens: 400, usd: 40}}, as: budget}
   - settle: {reservation: $budget.n}
   - {check: *read, expect: {limits: [{remaining: 9}, {used: 0}, {used: 0}]}}
+
+- name: a discarded settlement warns of a misspelled unit and of what stays charged
+  steps:
+  - policy: &own
+      domain: $key
+      limits: [{name: hour, algorithm: FixedWindow, limit: 10000, window: 1h, unit: $unit-a}]
+  - {reserve: &large {domain: $key, costs: {$unit-a: 4000}}, as: budget}
+  - settle: {reservation: $budget.n, costs: {$unit-b: 170}, quietly: true}
+  - warned: [$unit-a]
+  - warned: [$unit-b]
+  - {check: {domain: $key, hits: 0}, expect: {limits: [{remaining: 6000}]}}

@@ -31,3 +31,13 @@ cases:
   othersMayFail: true
   steps:
   - {check: {}, expect: {error: {kind: refused, status: 401, code: unauthenticated}}}
+
+- name: a wrong token is refused again when an outage has ended
+  client: {token: unknown-$key, onUnavailable: allow, timeoutMs: 1000}
+  how: [plainly]
+  steps:
+  - relay: {freeze: leader}
+  - {check: {}, expect: {admitted: true, unavailable: true}, repeatUntil: {wasSent: false}}
+  - relay: {thaw: leader}
+  - {check: {}, repeatUntil: {error: {kind: refused, status: 401}}}
+  - {warned: [unknown-$key], lines: 0}

@@ -1,4 +1,5 @@
-cluster: release 0.4.0
+cluster: one node
+release: 0.4.0
 how: [singly, combined]
 cases:
 - name: a refusal has its status and text but no code

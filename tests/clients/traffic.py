@@ -1,0 +1,59 @@
+"""What the relay saw, and the figures about it that cases can expect."""
+
+import itertools
+import re
+from collections import Counter
+from dataclasses import dataclass, field
+
+from drivers import Json
+from nodes import NAMES
+
+
+@dataclass
+class Exchange:
+    """A request, and what its client learned from the answer."""
+
+    node: str
+    bodies: list[Json] = field(default_factory=list)
+    """The case's own calls in it. A library's probes and health checks have none."""
+    is_combined: bool = False
+    timeout: str | None = None
+    """The header `Quorate-Timeout`."""
+    probe: Json | None = None
+    """The body, if it is a probe."""
+    is_health_check: bool = False
+    is_answered: bool = False
+    role: str | None = None
+    resends: int = 0
+    """How many of `bodies` the node has handed back."""
+
+
+def summarize(exchanges: list[Exchange]) -> Json:
+    """Returns what a `sent` step can expect."""
+    own = [exchange for exchange in exchanges if exchange.bodies]
+    probes = [exchange for exchange in exchanges if exchange.probe is not None]
+    bodies = [body for exchange in own for body in exchange.bodies]
+    resends = sum(exchange.resends for exchange in own)
+    stays = ((one.role == "leader") == (one.node == next.node) for one, next in itertools.pairwise(own))
+    return {
+        "requests": len(own),
+        "at": {**dict.fromkeys([*NAMES, "spare"], 0), **Counter(exchange.node for exchange in own)},
+        "combined": sum(exchange.is_combined for exchange in own),
+        "resends": resends,
+        "calls": len(bodies) - resends,
+        "ids": len({body["id"] for body in bodies if body.get("id")}),
+        "timeoutMs": milliseconds(own[0].timeout) if own else None,
+        "followsLeader": all(stays) and any(exchange.role == "leader" for exchange in own),
+        "probes": len(probes),
+        "answeredProbes": sum(exchange.is_answered for exchange in probes),
+        "probedNodes": len({exchange.node for exchange in probes}),
+        "probeIds": len({exchange.probe.get("id") for exchange in probes}),
+        "probe": probes[-1].probe if probes else None,
+        "healthChecks": sum(exchange.is_health_check for exchange in exchanges),
+        "route": [f"{exchange.node} said {exchange.role}" for exchange in own[:20]],
+    }
+
+
+def milliseconds(timeout: str | None) -> int | str | None:
+    """Leaves a malformed header as it is, so that it matches no range."""
+    return int(timeout[:-2]) if timeout and re.fullmatch(r"\d+ms", timeout) else timeout
