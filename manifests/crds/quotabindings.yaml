@@ -82,7 +82,7 @@ spec:
                 type: object
               costs:
                 description: |-
-                  What a request costs besides its hit. Costs that only the response tells are reserved when the request arrives, and
+                  What a request costs besides its hit. Costs that come from the response are reserved when the request arrives, and
                   settled when the response ends.
                 items:
                   description: 'A cost of each request: an amount that is read from its response, or a constant one.'

@@ -92,7 +92,7 @@ pub struct QuotaBindingSpec {
     #[schemars(length(min = 1, max = ENTRIES_MAX))]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["key"]))]
     pub keys: Vec<KeySpec>,
-    /// What a request costs besides its hit. Costs that only the response tells are reserved when the request arrives, and
+    /// What a request costs besides its hit. Costs that come from the response are reserved when the request arrives, and
     /// settled when the response ends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = Costs::UNITS_MAX))]

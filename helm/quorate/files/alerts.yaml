@@ -246,6 +246,12 @@ groups:
     annotations:
       summary: the node {{ or $labels.pod $labels.instance }} got answers that it did not expect
       runbook_url: docs/guides/runbook.md#a-node-reports-a-bug
+  - alert: QuorateLogLinesDropped
+    expr: increase(quorate_log_lines_dropped_total[10m]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: the node {{ or $labels.pod $labels.instance }} drops {{ if eq $labels.kind "audit" }}lines of its audit log{{ else }}log lines{{ end }}
+      runbook_url: docs/guides/runbook.md#log-lines-are-dropped
 - name: quorate-operator
   rules:
   - alert: QuorateOperatorMissing
@@ -257,6 +263,12 @@ groups:
     annotations:
       summary: no operator is active. Clusters continue, but are neither changed nor repaired
       runbook_url: docs/guides/runbook.md#no-operator-is-active
+  - alert: QuorateOperatorLogLinesDropped
+    expr: increase(quorate_operator_log_lines_dropped_total[10m]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: the operator {{ or $labels.pod $labels.instance }} drops log lines
+      runbook_url: docs/guides/runbook.md#log-lines-are-dropped
   - alert: QuorateClusterNotReady
     expr: max by (cluster) (quorate_operator_cluster_condition{condition="Ready"}) == 0
     for: 15m

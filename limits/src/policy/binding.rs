@@ -114,7 +114,7 @@ pub struct BindingCost {
 }
 
 impl BindingCost {
-    /// Whether the response tells the amount.
+    /// Whether the response reports the amount.
     pub fn is_settled(&self) -> bool {
         self.source != CostSource::Constant
     }

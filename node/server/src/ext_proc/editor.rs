@@ -27,6 +27,7 @@ pub trait Edit {
 }
 
 /// What takes the place of one chunk.
+#[derive(Default)]
 pub struct Output {
     /// `None` if there is no memory for it.
     data: Option<Vec<u8>>,
@@ -49,6 +50,7 @@ pub(super) struct Editor<E> {
     /// Of the chunk that is arriving.
     output: Option<Output>,
     was_holding: bool,
+    only_observes: bool,
 }
 
 impl Output {
@@ -76,12 +78,18 @@ impl Output {
 
 impl<E: Edit> Editor<E> {
     pub fn new(edit: E) -> Self {
-        Self { edit, output: None, was_holding: false }
+        Self { edit, output: None, was_holding: false, only_observes: false }
+    }
+
+    /// Runs the edit to learn what it would do, and changes nothing.
+    pub fn observing(edit: E) -> Self {
+        Self { only_observes: true, ..Self::new(edit) }
     }
 
     /// Takes the next piece of a chunk of `chunk_bytes`.
     pub fn feed(&mut self, piece: &[u8], chunk_bytes: usize, memory: &Arc<Semaphore>) {
-        self.edit.feed(piece, self.output.get_or_insert_with(|| Output::new(chunk_bytes, memory)));
+        let output = || if self.only_observes { Output::default() } else { Output::new(chunk_bytes, memory) };
+        self.edit.feed(piece, self.output.get_or_insert_with(output));
     }
 
     pub fn end_chunk(&mut self, is_last: bool) -> Edited {
@@ -91,6 +99,9 @@ impl<E: Edit> Editor<E> {
             // An edit may drop what it holds.
             output.is_changed |= self.edit.is_holding();
             self.edit.end(&mut output);
+        }
+        if self.only_observes {
+            return Edited::Unchanged;
         }
         let were_held = std::mem::replace(&mut self.was_holding, self.edit.is_holding());
         match output.data {

@@ -1,4 +1,4 @@
-//! Answers what Envoy sends after it was told to let a request pass: the request's body, and the response.
+//! Answers what Envoy sends after a request was admitted: the request's body, and the response.
 
 use std::mem;
 use std::sync::Arc;
@@ -49,7 +49,11 @@ impl Exchange {
     pub fn new(added: HeaderMap, mut hold: Option<Hold>, request_body: RequestBody) -> Self {
         let has_costs =
             hold.as_mut().and_then(Hold::meter).is_some_and(|meter| meter.costs().any(BindingCost::is_settled));
-        let asker = (request_body == RequestBody::Edited).then(|| Box::new(Editor::new(UsageAsker::default())));
+        let asker = match request_body {
+            RequestBody::Edited => Some(Box::new(Editor::new(UsageAsker::default()))),
+            RequestBody::Sealed => Some(Box::new(Editor::observing(UsageAsker::default()))),
+            RequestBody::Read | RequestBody::Skipped => None,
+        };
         Self { added, hold, request_body, asker, filter: None, left: None, hint: has_costs.then_some(Hint::NoResponse) }
     }
 
@@ -104,10 +108,14 @@ impl Exchange {
     }
 
     fn request_chunk(&mut self, is_last: bool) -> Result<Bytes, (Uncounted, String)> {
-        if let Some(why) = self.meter().and_then(|meter| meter.refusal()) {
+        let edited = self.asker.as_mut().map_or(Edited::Unchanged, |asker| asker.end_chunk(is_last));
+        let is_sealed = self.request_body == RequestBody::Sealed;
+        let lacks_usage =
+            self.asker.as_ref().is_some_and(|it| it.edit.has_failed() || (is_sealed && it.edit.has_asked()));
+        if let Some(why) = self.meter().and_then(|meter| meter.refusal(lacks_usage)) {
             return Err((Uncounted::Invalid, why));
         }
-        match self.asker.as_mut().map_or(Edited::Unchanged, |asker| asker.end_chunk(is_last)) {
+        match edited {
             Edited::Unchanged => Ok(replies::chunk(Side::Request)),
             Edited::Changed(data, memory) => Ok(replies::changed_chunk(Side::Request, data, memory)),
             Edited::NoMemory { .. } => Err((Uncounted::Overloaded, NO_MEMORY.to_owned())),
@@ -127,7 +135,8 @@ impl Exchange {
                 _ => for_costs.unwrap_or(Wanted::Nothing),
             };
             let is_read = for_costs == Some(Wanted::Body);
-            let has_asked = self.asker.as_ref().is_some_and(|asker| asker.edit.has_asked());
+            let has_asked = self.request_body == RequestBody::Edited
+                && self.asker.as_ref().is_some_and(|asker| asker.edit.has_asked());
             if is_read && has_asked && headers.media_type() == EVENT_STREAM {
                 self.filter = Some(Box::new(Editor::new(UsageEventFilter::default())));
             }

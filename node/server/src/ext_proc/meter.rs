@@ -55,11 +55,7 @@ impl Meter {
             && let Some(request) = ModelRequest::of(request)
         {
             request.refusal(options).map_or(Ok(()), Err)?;
-            body = match () {
-                () if request.may_be_changed(options) => RequestBody::Edited,
-                () if request.is_upgrade() => RequestBody::Skipped,
-                () => RequestBody::Read,
-            };
+            body = request.body(options);
             call = Some(Box::new(ModelCall::new(request)));
         }
         let passage = Passage { asks_for_identity: call.is_some() || pointers(binding).next().is_some(), body };
@@ -89,8 +85,8 @@ impl Meter {
     }
 
     /// Why the request that has arrived so far cannot be metered.
-    pub fn refusal(&self) -> Option<String> {
-        self.call.as_ref()?.refusal(self.binding.model_usage()?)
+    pub fn refusal(&self, lacks_usage: bool) -> Option<String> {
+        self.call.as_ref()?.refusal(self.binding.model_usage()?, lacks_usage)
     }
 
     /// The node stops the request before the backend has all of it.

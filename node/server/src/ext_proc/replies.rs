@@ -54,6 +54,8 @@ pub(super) enum RequestBody {
     #[default]
     Skipped,
     Read,
+    /// A completion that is signed or compressed, so it must not change.
+    Sealed,
     /// Its length may change.
     Edited,
 }

@@ -34,7 +34,7 @@ pub enum CostOutcome {
 /// Why the costs of a response are what they are.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Outcomes {
-    /// Among all its costs. `None` if the response tells none of them.
+    /// Among all its costs. `None` if the response reports none of them.
     pub worst: Option<CostOutcome>,
     /// Of those from `ModelUsage`.
     pub of_call: Option<CostOutcome>,

@@ -1,4 +1,4 @@
-//! What a denial tells SDKs and gRPC clients.
+//! How SDKs and gRPC clients see a denial.
 
 use quorate_harness::accounts::{account_policy, credit};
 use quorate_harness::client::{HttpResponse, limit, policy};

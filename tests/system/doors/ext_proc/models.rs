@@ -82,7 +82,9 @@ async fn client_that_leaves_pays_its_usage_if_that_was_read_and_otherwise_the_es
 #[tokio::test(flavor = "multi_thread")]
 async fn request_that_must_not_change_reaches_the_backend_as_it_is_and_is_estimated() {
     let body = r#"{"stream_options": {}, "model": "small", "stream": true}"#;
-    for (fields, header) in [(json!({"askForUsage": false}), "x-other"), (json!({}), "content-digest")] {
+    for (fields, header) in
+        [(json!({"askForUsage": false}), "x-other"), (json!({"allowUnmetered": true}), "content-digest")]
+    {
         let scene = Scene::for_models(BUDGET, &fields, &[]).await;
         scene
             .with_key("a")
@@ -94,6 +96,25 @@ async fn request_that_must_not_change_reaches_the_backend_as_it_is_and_is_estima
         assert_eq!(*scene.model.last_call.lock().unwrap(), body);
         assert_eq!(scene.tokens_of("a").await, MODEL_RESERVE);
         scene.expect_metric(&settlements("estimated"), 1).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn header_that_forbids_a_change_gets_no_stream_without_usage() {
+    let scene = Scene::for_models(BUDGET, &json!({}), &[]).await;
+    for header in ["digest", "signature", "content-encoding"] {
+        let client = scene.with_key(header).header(header, b"junk");
+        let refused = client.post(CHAT, &json!({"model": "small", "stream": true})).await.unwrap();
+        assert_eq!(decision(&refused), (429, "refused"), "{header}");
+        assert!(refused.json::<Value>()["error"]["message"].as_str().unwrap().contains("include_usage"));
+        assert_eq!(scene.tokens_of(header).await, 0);
+    }
+    assert!(scene.model.last_call.lock().unwrap().is_empty());
+
+    let asking = json!({"model": "small", "stream": true, "stream_options": {"include_usage": true}});
+    for (key, body) in [("asking", asking), ("plain", json!({"model": "small"}))] {
+        scene.with_key(key).header("digest", b"junk").post(CHAT, &body).await.unwrap().expect_status(200);
+        assert_eq!(scene.tokens_of(key).await, SMALL, "{key}");
     }
 }
 

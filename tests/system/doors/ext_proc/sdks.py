@@ -82,7 +82,7 @@ def denied():
 
 
 def real():
-    """The text of each case, and the tokens that the SDK was told."""
+    """The text of each case, and the tokens that the SDK has received."""
     model, options = "HuggingFaceTB/SmolLM2-135M-Instruct", {"temperature": 0, "max_tokens": 16}
 
     def streamed(key, **more):

@@ -7,7 +7,7 @@ use quorate_limits::feature_level::LATEST;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::usage_asker::OPTIONS_BYTES_MAX;
+use super::usage_asker::{OPTIONS_BYTES_MAX, is_like};
 use super::{Counted, Ending, ModelCall, ModelRequest, UsageAsker, UsageEventFilter};
 use crate::ext_proc::cost_reader::fuzz::MEDIA_TYPES;
 use crate::ext_proc::editor::{EDITED_BYTES_MAX, Edit, Edited, Editor};
@@ -26,7 +26,14 @@ pub fn read_model_call(body: &[u8]) {
     let [(asker, request), (_, bytewise), (_, chunked)] =
         sizes.map(|size| edited(UsageAsker::default(), body.chunks(size)));
     assert!(request == bytewise && request == chunked, "the size of the chunks changes the request");
-    if let Ok(mut expected) = serde_json::from_slice::<Value>(body) {
+    // Keys that only resemble the options are replaced or moved.
+    let has_other_spelling = |value: &Value| {
+        let differs = |object: &Value, name: &str| {
+            object.as_object().is_some_and(|object| object.keys().any(|key| key != name && is_like(key, name)))
+        };
+        differs(value, "stream_options") || differs(&value["stream_options"], "include_usage")
+    };
+    if let Some(mut expected) = serde_json::from_slice::<Value>(body).ok().filter(|it| !has_other_spelling(it)) {
         let passed = serde_json::from_slice::<Value>(&request).ok();
         // Only large options are replaced.
         let is_replaced = body.len() > OPTIONS_BYTES_MAX

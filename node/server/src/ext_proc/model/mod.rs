@@ -33,6 +33,10 @@ pub use self::usage_event_filter::UsageEventFilter;
 /// For estimates. It fits English text.
 const BYTES_PER_TOKEN: u64 = 4;
 
+const UNASKED: &str = "the tokens of this completion cannot be counted, because the rate limiter cannot add stream_options to \
+                       its request; send uncompressed JSON that sets stream_options.include_usage if it streams, or set \
+                       allowUnmetered in the binding";
+
 /// Whitespace, or a part of a byte order mark.
 fn may_precede_json(byte: u8) -> bool {
     byte.is_ascii_whitespace() || "\u{feff}".as_bytes().contains(&byte)
@@ -59,6 +63,8 @@ pub struct Ending {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counted {
     outcome: CostOutcome,
+    /// Whether an estimate has seen all that costs tokens, so that it needs no minimum.
+    is_estimate_whole: bool,
     tokens: (Tokens, Tokens),
     models: (String, String),
 }
@@ -72,11 +78,16 @@ impl ModelCall {
         self.prompt.feed(data);
     }
 
-    /// Why the binding does not admit the request that has arrived so far.
-    pub fn refusal(&self, options: &ModelUsage) -> Option<String> {
-        let is_background = self.request.endpoint == Endpoint::Responses && self.prompt.may_be_background();
-        (is_background && !options.allows_unmetered)
-            .then(|| unmetered("a response in the background, or of a compressed request for one,"))
+    /// Why the binding does not admit the request that has arrived so far. It `lacks_usage` if it may start a stream without any.
+    pub fn refusal(&self, options: &ModelUsage, lacks_usage: bool) -> Option<String> {
+        match self.request.endpoint {
+            _ if options.allows_unmetered => None,
+            _ if lacks_usage => Some(UNASKED.to_owned()),
+            Endpoint::Responses if self.prompt.may_be_background() => {
+                Some(unmetered("a response in the background, or of a compressed request for one,"))
+            }
+            _ => None,
+        }
     }
 
     pub fn read_headers(&mut self, headers: &Headers, level: Level) {
@@ -102,15 +113,18 @@ impl ModelCall {
 
     pub fn finish(self, Ending { is_complete, is_free }: Ending) -> Counted {
         let input = self.estimated_input();
+        let is_embedding_of_text = self.request.endpoint == Endpoint::Embeddings && self.prompt.is_only_text();
         let has_seen_no_body = self.reader.is_some() && !self.has_response_body && self.prompt.body_bytes() == 0;
         let reading = self.reader.map(|reader| reader.finish(is_complete)).unwrap_or_default();
         let Reading { tokens, mut models, is_final, estimate, has_error, is_stream } = reading;
         let has_nothing = tokens.is_none() && estimate == 0;
+        let is_estimate_whole = has_nothing && is_embedding_of_text;
         let outcome = match () {
             () if is_final => CostOutcome::Read,
             () if tokens.is_none() && is_free => CostOutcome::Refunded,
             () if has_nothing && is_stream && has_error => CostOutcome::Refunded,
             () if has_nothing && self.request.endpoint == Endpoint::Free => CostOutcome::Refunded,
+            () if is_estimate_whole && is_complete => CostOutcome::Estimated,
             () if tokens.is_none() && is_complete && !is_stream => CostOutcome::Unreadable,
             // Envoy sends no bodies, so an estimate would be 0.
             () if has_seen_no_body => CostOutcome::Unreadable,
@@ -132,7 +146,7 @@ impl ModelCall {
         if models.1.is_empty() {
             models.1.clone_from(&models.0);
         }
-        Counted { outcome, tokens: (own, of_steps), models }
+        Counted { outcome, is_estimate_whole, tokens: (own, of_steps), models }
     }
 
     fn estimated_input(&self) -> u64 {
@@ -158,6 +172,7 @@ impl Counted {
             CostOutcome::Read => measured,
             CostOutcome::Refunded => 0,
             CostOutcome::Unreadable | CostOutcome::Lost => measured.max(reserve),
+            CostOutcome::Estimated if self.is_estimate_whole => measured,
             CostOutcome::Estimated | CostOutcome::Interrupted => measured.max(usage.at_least),
         }
     }

@@ -20,12 +20,13 @@ pub(super) struct Prompt {
     /// The key that came last.
     key: Key,
     is_background: bool,
+    has_file: bool,
     model: String,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Form {
-    /// Backends ignore the content type, so only the first byte tells.
+    /// Backends ignore the content type, so only the first byte shows the format.
     #[default]
     Unknown,
     Json,
@@ -89,6 +90,7 @@ impl Prompt {
         // Backends take much for true, such as `1` and `"yes"`.
         self.is_background |=
             self.previous == b':' && self.key == Key::Background && !matches!(byte, b'f' | b'n' | b'0');
+        self.has_file |= self.key == Key::OfFile && self.previous == b'"' && byte != b':' && self.string.is_left_out;
         if self.key == Key::Model && self.previous == b'"' && byte != b':' {
             self.model = unescaped(&self.string.start).unwrap_or_default();
         }
@@ -127,6 +129,11 @@ impl Prompt {
     /// `None` unless the body is JSON.
     pub fn tokens(&self) -> Option<u64> {
         (self.form != Form::Other).then(|| (self.text_bytes + self.string.text_bytes()).div_ceil(BYTES_PER_TOKEN))
+    }
+
+    /// Whether the body is JSON, and its estimate has left out no file.
+    pub fn is_only_text(&self) -> bool {
+        self.form == Form::Json && !self.has_file
     }
 
     /// Empty if it names none.

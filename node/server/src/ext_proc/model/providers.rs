@@ -166,8 +166,11 @@ pub(super) const TEXTS: [&str; 34] = [
     "/token/text",
 ];
 
-/// The ends of paths that generate nothing, such as those that count tokens.
-pub(super) const FREE_PATHS: [&str; 9] = [
+/// The ends of paths that make embeddings. Some of their responses have no usage.
+pub(super) const EMBEDDING_PATHS: [&str; 4] = ["/embeddings", "/embed", ":embedContent", ":batchEmbedContents"];
+
+/// The ends of paths that generate nothing: they count tokens, moderate, or store something.
+pub(super) const FREE_PATHS: [&str; 15] = [
     "/count_tokens",
     "/input_tokens",
     "/count-tokens",
@@ -177,6 +180,12 @@ pub(super) const FREE_PATHS: [&str; 9] = [
     "/tokenize",
     "/detokenize",
     "/api/show",
+    "/moderations",
+    "/files",
+    "/uploads",
+    "/parts",
+    "/vector_stores",
+    "/conversations",
 ];
 
 /// The ends of paths that start work whose usage no later POST reports.
@@ -184,11 +193,13 @@ pub(super) const BATCH_PATHS: [&str; 5] =
     ["/batches", ":batchGenerateContent", ":asyncBatchEmbedContent", "/async-invoke", "/model-invocation-job"];
 
 /// The keys of a request whose strings are files, their addresses, or data that only the provider can read.
-pub(super) const FILE_KEYS: [&str; 12] = [
+pub(super) const FILE_KEYS: [&str; 14] = [
     "bytes",
     "data",
     "encrypted_content",
+    "fileUri",
     "file_data",
+    "file_uri",
     "image_url",
     "images",
     "redactedContent",

@@ -1,9 +1,11 @@
 //! What the head of a request says about a call to a model.
 
+use percent_encoding::percent_decode_str;
 use quorate_limits::binding::ModelUsage;
 
-use super::providers::{BATCH_PATHS, FREE_PATHS};
+use super::providers::{BATCH_PATHS, EMBEDDING_PATHS, FREE_PATHS};
 use crate::ext_proc::head::Headers;
+use crate::ext_proc::replies::RequestBody;
 
 /// With one of these, a backend may refuse a changed request.
 const SIGNATURES: [&str; 6] =
@@ -19,7 +21,7 @@ pub struct ModelRequest {
     pub(super) endpoint: Endpoint,
     pub(super) is_compressed: bool,
     is_signed: bool,
-    /// Bedrock has it in the path. Its responses have none, or another name.
+    /// From the path. The responses of Bedrock, and the embeddings of Gemini, have none, or another name.
     pub(super) model: String,
 }
 
@@ -28,6 +30,8 @@ pub(super) enum Endpoint {
     Completions,
     /// It can run in the background.
     Responses,
+    /// Only its input costs tokens.
+    Embeddings,
     /// It generates nothing.
     Free,
     Upgrade,
@@ -46,7 +50,7 @@ impl ModelRequest {
         }
         let uri = String::from_utf8_lossy(headers.single(":path").unwrap_or_default());
         let (path, query) = uri.split_once('?').unwrap_or((&uri, ""));
-        let path = decoded(path);
+        let path = percent_decode_str(path).decode_utf8_lossy();
         // Some servers ignore what follows a semicolon.
         let path = path.split(';').next().unwrap_or_default().trim_end_matches('/');
         let ends_with = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
@@ -54,6 +58,7 @@ impl ModelRequest {
             () if is_upgrade => Endpoint::Upgrade,
             () if ends_with(&["/completions"]) => Endpoint::Completions,
             () if ends_with(&["/responses", "/interactions"]) => Endpoint::Responses,
+            () if ends_with(&EMBEDDING_PATHS) => Endpoint::Embeddings,
             () if ends_with(&FREE_PATHS) => Endpoint::Free,
             () if ends_with(&BATCH_PATHS) => Endpoint::Batch,
             () => Endpoint::Other,
@@ -61,9 +66,7 @@ impl ModelRequest {
         let is_signed = headers.all("authorization").any(|value| value.starts_with(b"AWS4-"))
             || query.contains("X-Amz-Signature=")
             || SIGNATURES.iter().any(|name| headers.all(name).next().is_some());
-        let before_call =
-            path.rsplit_once('/').filter(|(_, call)| BEDROCK_CALLS.contains(call)).map(|(before, _)| before);
-        let model = before_call.and_then(|before| before.split_once("/model/")).map_or("", |(_, model)| model);
+        let model = model_in(path, endpoint).unwrap_or_default();
         let model = model[..model.floor_char_boundary(MODEL_BYTES_MAX)].to_owned();
         Some(Self { endpoint, is_compressed: !headers.is_plain(), is_signed, model })
     }
@@ -78,27 +81,25 @@ impl ModelRequest {
         }
     }
 
-    /// Whether the node asks for the usage, if the body turns out to want a stream.
-    pub fn may_be_changed(&self, options: &ModelUsage) -> bool {
-        options.asks_for_usage && self.endpoint == Endpoint::Completions && !self.is_compressed && !self.is_signed
-    }
-
-    pub fn is_upgrade(&self) -> bool {
-        self.endpoint == Endpoint::Upgrade
+    /// What the node does with the body.
+    pub fn body(&self, options: &ModelUsage) -> RequestBody {
+        match self.endpoint {
+            Endpoint::Upgrade => RequestBody::Skipped,
+            Endpoint::Completions if !options.asks_for_usage => RequestBody::Read,
+            Endpoint::Completions if self.is_compressed || self.is_signed => RequestBody::Sealed,
+            Endpoint::Completions => RequestBody::Edited,
+            _ => RequestBody::Read,
+        }
     }
 }
 
-/// Without percent-encoding, as a backend reads it.
-fn decoded(path: &str) -> String {
-    let mut pieces = path.split('%');
-    let mut text = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        match piece.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest))) {
-            Some((byte, rest)) => text.extend([char::from(byte)].into_iter().chain(rest.chars())),
-            None => text.extend(["%", piece]),
-        }
+fn model_in(path: &str, endpoint: Endpoint) -> Option<&str> {
+    let (before, last) = path.rsplit_once('/')?;
+    if BEDROCK_CALLS.contains(&last) {
+        return before.split_once("/model/").map(|(_, model)| model);
     }
-    text
+    let is_of_gemini = endpoint == Endpoint::Embeddings && before.ends_with("/models");
+    last.rsplit_once(':').filter(|_| is_of_gemini).map(|(model, _)| model)
 }
 
 pub(super) fn unmetered(what: &str) -> String {

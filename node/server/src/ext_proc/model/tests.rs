@@ -13,6 +13,7 @@ use super::fuzz::{edited, read_model_call};
 use super::*;
 use crate::ext_proc::cost_reader::tests::{EVENTS, FRAMES, JSON, frame};
 use crate::ext_proc::editor::{Edit, Edited, Editor};
+use crate::ext_proc::replies::RequestBody;
 
 const RESERVE: u64 = 4000;
 const COMPLETE: Ending = Ending { is_complete: true, is_free: false };
@@ -129,7 +130,9 @@ fn what_generates_nothing_is_free_and_any_other_success_costs_the_reserve() {
     assert_eq!(total("/", JSON, error, failed), free);
     assert_eq!(total("/", EVENTS, format!("data: {error}\n\n"), LEFT), free);
     assert_eq!(total("/", FRAMES, frame(r#"{"message":"throttled"}"#), COMPLETE), free);
-    assert_eq!(total("/v1/files", JSON, r#"{"id":"a"}"#, COMPLETE), unreadable);
+    assert_eq!(total("/v1/files", JSON, r#"{"id":"a"}"#, COMPLETE), free);
+    assert_eq!(total("/v1/moderations", JSON, r#"{"results":[{"flagged":false}]}"#, COMPLETE), free);
+    assert_eq!(total("/v1/images/generations", JSON, r#"{"data":[]}"#, COMPLETE), unreadable);
     assert_eq!(total("/a?b=/count_tokens", JSON, error, COMPLETE), unreadable);
     assert_eq!(total("/", JSON, r#"{"usage":{"type":"duration","seconds":3}}"#, COMPLETE), unreadable);
     assert_eq!(total("/", JSON, r#"[{"label":"a"}]"#, COMPLETE), unreadable);
@@ -142,6 +145,22 @@ fn what_generates_nothing_is_free_and_any_other_success_costs_the_reserve() {
         assert_eq!(total(path, JSON, r#"{"usage":{"prompt_tokens":8}}"#, ending), (8, CostOutcome::Read));
     }
     assert!(ModelRequest::of(&Headers::of([(":method", "GET"), (":path", "/v1/responses/a")])).is_none());
+}
+
+#[test]
+fn embedding_without_usage_costs_its_text_unless_it_has_a_file() {
+    let row = |model: &str, input| Weights { model: model.to_owned(), input, output: 0, cached: 0, cache_write: 0 };
+    let weights = usage(Measure::Weights(vec![row("", 2 * Weights::ONE), row("small-", Weights::ONE)]), RESERVE);
+    let cost = |path, body: Value| {
+        let mut call = call(path, &[("content-type", JSON)], &[br#"{"embedding":{"values":[0.5]}}"#]);
+        call.feed_request(body.to_string().as_bytes());
+        call.finish(COMPLETE).cost(&weights, RESERVE)
+    };
+    let text = "one two ".repeat(50);
+    assert_eq!(cost("/api/embeddings", json!({"prompt": text})), 200);
+    assert_eq!(cost("/v1beta/models/small-1:embedContent", json!({"content": text})), 100);
+    assert_eq!(cost("/v1beta/models/small-1:embedContent", json!({"parts": [{"data": "QUJD"}]})), RESERVE);
+    assert_eq!(cost("/v1/images/generations", json!({"prompt": text})), RESERVE);
 }
 
 #[test]
@@ -211,7 +230,8 @@ fn work_whose_usage_no_response_reports_is_refused_unless_the_binding_allows_it(
     let refusals = |path, headers: &[(&str, &str)], body: &str| {
         let mut call = ModelCall::new(request(path, headers));
         body.as_bytes().chunks(1).for_each(|chunk| call.feed_request(chunk));
-        [&strict, &lenient].map(|options| call.request.refusal(options).or_else(|| call.refusal(options)).is_some())
+        [&strict, &lenient]
+            .map(|options| call.request.refusal(options).or_else(|| call.refusal(options, false)).is_some())
     };
     assert_eq!(refusals("/v1/realtime", &[("upgrade", "websocket")], ""), [true, false]);
     assert_eq!(refusals("/v1/messages/batches/", &[], ""), [true, false]);
@@ -228,17 +248,17 @@ fn work_whose_usage_no_response_reports_is_refused_unless_the_binding_allows_it(
 
 #[test]
 fn only_plain_completions_are_changed() {
-    let may_be_changed =
-        |path, headers: &[(&str, &str)]| request(path, headers).may_be_changed(&usage(Measure::Total, 1));
-    assert!(may_be_changed("/v1/chat/completions?api-version=1", &[]) && may_be_changed("/v1/completions/", &[]));
-    assert!(may_be_changed("/v1/chat%2F%63ompletions;a=%", &[]));
-    assert!(!may_be_changed("/v1/messages", &[]) && !may_be_changed("/completions?X-Amz-Signature=a", &[]));
-    for header in [("content-encoding", "gzip"), ("authorization", "AWS4-HMAC-SHA256 a"), ("content-digest", "a")] {
-        assert!(!may_be_changed("/completions", &[header]), "{header:?}");
+    let body = |path, headers: &[(&str, &str)]| request(path, headers).body(&usage(Measure::Total, 1));
+    for path in ["/v1/chat/completions?api-version=1", "/v1/completions/", "/v1/chat%2F%63ompletions;a=%"] {
+        assert_eq!(body(path, &[]), RequestBody::Edited, "{path}");
     }
-    assert!(
-        !request("/completions", &[]).may_be_changed(&ModelUsage { asks_for_usage: false, ..usage(Measure::Total, 1) })
-    );
+    assert_eq!(body("/v1/messages", &[]), RequestBody::Read);
+    assert_eq!(body("/completions?X-Amz-Signature=a", &[]), RequestBody::Sealed);
+    for header in [("content-encoding", "gzip"), ("authorization", "AWS4-HMAC-SHA256 a"), ("content-digest", "a")] {
+        assert_eq!(body("/completions", &[header]), RequestBody::Sealed, "{header:?}");
+    }
+    let never_asks = ModelUsage { asks_for_usage: false, ..usage(Measure::Total, 1) };
+    assert_eq!(request("/completions", &[("digest", "a")]).body(&never_asks), RequestBody::Read);
 }
 
 /// What is passed on, which must be the same wherever the body is split; and the edit afterwards.
@@ -265,6 +285,8 @@ fn streamed_request_asks_for_its_usage_and_keeps_all_else() {
         (r#"{"stream":true,"stream_options":null}"#, r#"{"stream":true,@}"#),
         (r#"{"str\u0065am":1,"stream\u005foptions":{},"a":1}"#, r#"{"str\u0065am":1,"a":1,@}"#),
         (r#"{"Stream":"yes","stream":false}"#, r#"{"Stream":"yes","stream":false,@}"#),
+        (r#"{@,"ſtream_Options":{"include_usage":false},"stream":true}"#, r#"{@,"stream":true,@}"#),
+        (r#"{"stream_options":{"include_usage":true,"Include_usage":false},"stream":true}"#, r#"{"stream":true,@}"#),
         (r#"{@,"stream_options":{},"stream":true}"#, r#"{@,"stream":true,@}"#),
         (
             r#"{"stream_options":{"a":[1]},"stream":true}"#,
@@ -274,26 +296,30 @@ fn streamed_request_asks_for_its_usage_and_keeps_all_else() {
         let [sent, expected] =
             [sent, expected].map(|text| text.replace('@', r#""stream_options":{"include_usage":true}"#));
         let (body, asker) = passed::<UsageAsker>(&sent);
-        assert_eq!((body, asker.has_asked()), (expected, true));
+        assert_eq!((body, asker.has_asked(), asker.has_failed()), (expected, true, false));
     }
 }
 
 #[test]
-fn any_other_request_passes_as_it_is() {
+fn any_other_request_passes_as_it_is_and_fails_if_it_may_stream_without_usage() {
     let long_key = format!(r#"{{"{}":1}}"#, "k".repeat(200));
-    for sent in [
-        r#"{"stream":false, "a":{"stream":true}, "b":"\"stream\":true"}"#,
-        r#"{"stream_options": {"include_usage": true}, "stream": true}"#,
-        r#"{"stream":null,"stream_options":{"include_usage":false}}"#,
-        r#"{"stream":true,"stream_options":7}"#,
-        &long_key,
-        r#"[{"stream":true}]"#,
-        r#"{"stream":true,"stream_opt"#,
-        "{}",
-        "",
+    for (sent, has_failed) in [
+        (r#"{"stream":false, "a":{"stream":true}, "b":"\"stream\":true"}"#, false),
+        (r#"{"stream_options": {"include_usage": true}, "stream": true}"#, false),
+        (r#"{"stream":null,"stream_options":{"include_usage":false}}"#, false),
+        (&long_key, false),
+        ("{}", false),
+        ("", false),
+        (r#"{"stream":true,"stream_options":7}"#, true),
+        (r#"[{"stream":true}]"#, true),
+        (r#"{"stream":true,}"#, true),
+        (r#"{"stream_options":{"include_usage":true},/**/"stream_options":null,"stream":true}"#, true),
+        (r#"{"stream":true,"stream_opt"#, true),
+        ("{\0\"\0", true),
+        ("\u{1f}compressed", true),
     ] {
         let (body, asker) = passed::<UsageAsker>(sent);
-        assert_eq!((&*body, asker.has_asked()), (sent, false));
+        assert_eq!((&*body, asker.has_asked(), asker.has_failed()), (sent, false, has_failed));
     }
 }
 

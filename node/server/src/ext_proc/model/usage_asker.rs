@@ -11,6 +11,7 @@ use crate::ext_proc::cost_reader::{JsonString, TextSize, unescaped};
 use crate::ext_proc::editor::{Edit, Output};
 
 const OPTIONS: &str = "stream_options";
+const INCLUDE_USAGE: &str = "include_usage";
 /// A longer key is none of ours, even if all of it is escaped.
 const KEY_BYTES_MAX: usize = 96;
 /// Larger options pass unchanged, and ours follow them.
@@ -31,6 +32,8 @@ pub struct UsageAsker {
     /// The member with the client's options, if they do not ask for the usage.
     options: Vec<u8>,
     is_stream: bool,
+    /// Whether the body is not a JSON object, which a lenient backend may still accept.
+    is_unreadable: bool,
     asking: Asking,
 }
 
@@ -108,6 +111,12 @@ impl UsageAsker {
         self.asking == Asking::ByNode
     }
 
+    /// Whether the request may start a stream that reports no usage, even after the change.
+    pub fn has_failed(&self) -> bool {
+        let has_not_asked = self.part == Part::Rest && self.is_stream && self.asking == Asking::NotYet;
+        has_not_asked || (self.is_unreadable && self.asking != Asking::Never)
+    }
+
     fn read_outside_members(&mut self, byte: u8, output: &mut Output) {
         match (self.part, byte) {
             (Part::Start, b'{') => self.part = Part::BeforeKey,
@@ -117,7 +126,10 @@ impl UsageAsker {
                 return self.held.push(byte);
             }
             (Part::BeforeKey, _) if byte.is_ascii_whitespace() => {}
-            _ => self.end(output),
+            _ => {
+                self.is_unreadable = byte != b'}';
+                self.end(output);
+            }
         }
         output.push(&[byte]);
     }
@@ -141,9 +153,8 @@ impl UsageAsker {
                 return used;
             }
             match unescaped(&self.held[1..self.held.len() - 1]).as_deref() {
-                Some(OPTIONS) => Member::Options,
-                // Backends in Go ignore the case of keys.
-                Some(key) if key.eq_ignore_ascii_case("stream") => Member::Stream,
+                Some(key) if is_like(key, OPTIONS) => Member::Options,
+                Some(key) if is_like(key, "stream") => Member::Stream,
                 _ => Member::Other,
             }
         };
@@ -205,8 +216,10 @@ impl UsageAsker {
             Part::Value(Member::Options) => {
                 // Of repeated options the last ones count.
                 self.options = mem::take(&mut self.held);
-                has_passed =
-                    options_of(&self.options).is_some_and(|options| options.get("include_usage") == Some(&true.into()));
+                has_passed = options_of(&self.options).is_some_and(|options| {
+                    let mut values = options.iter().filter(|(key, _)| is_like(key, INCLUDE_USAGE));
+                    options.contains_key(INCLUDE_USAGE) && values.all(|(_, value)| value == true)
+                });
                 self.note_options(has_passed);
                 if has_passed {
                     output.push(&mem::take(&mut self.options));
@@ -237,7 +250,8 @@ impl UsageAsker {
             && self.asking == Asking::NotYet
             && let Some(mut options) = options_of(&member)
         {
-            options.insert("include_usage".to_owned(), true.into());
+            options.retain(|key, _| !is_like(key, INCLUDE_USAGE));
+            options.insert(INCLUDE_USAGE.to_owned(), true.into());
             (member, self.asking) = (format!("\"{OPTIONS}\":{}", json!(options)).into_bytes(), Asking::ByNode);
         }
         if !member.is_empty() {
@@ -250,7 +264,12 @@ impl UsageAsker {
     }
 }
 
-/// The options in a member, which may be empty. `None` if they are invalid, which is for the backend to say.
+/// Whether a backend may take the key for `name`. Those in Go ignore the case, and take the long s for an s.
+pub(super) fn is_like(key: &str, name: &str) -> bool {
+    key.chars().map(|it| if it == 'ſ' { 's' } else { it.to_ascii_lowercase() }).eq(name.chars())
+}
+
+/// The options in a member, which may be empty. `None` if they are invalid.
 fn options_of(member: &[u8]) -> Option<Map<String, Value>> {
     let mut object: Map<String, Value> = serde_json::from_slice(&[b"{", member, b"}"].concat()).ok()?;
     match object.remove(OPTIONS) {

@@ -1,4 +1,4 @@
-//! Reads the usage of a model from its response, and tells whether that is the final one.
+//! Reads the usage of a model from its response, and finds out whether that is the final one.
 
 use std::sync::Arc;
 
