@@ -7,7 +7,7 @@ cases:
 - name: a frozen cluster is probed and checks are not sent until it answers
   client: &open {onUnavailable: allow, timeoutMs: 2000}
   steps:
-  - &decided {check: {}, repeatUntil: {admitted: true, unavailable: false}}
+  - {check: {hits: 0}, repeatUntil: {unavailable: false}}
   - relay: {freeze: leader}
   - &known {check: {}, expect: &admitted {admitted: true, unavailable: true}, repeatUntil: {wasSent: false}}
   - until: {probes: 2}
@@ -18,18 +18,18 @@ cases:
   - &limited {check: {hits: 11}, repeatUntil: {admitted: false, deniedBy: default/hourly/hour}}
   - {observed: {}, expect: {openByClient: $open, openByPolicy: 0, denied: 1, failed: 0}}
 
-- name: refused connections are an outage that only a probe ends
+- name: refused connections are an outage until a probe is answered
   client: *open
   steps:
   - relay: {stop: leader}
   - {check: {}, expect: *admitted}
   - pause: 4000
-  # The node would now decide a check, but the client cannot know that.
-  - relay: {freeze: probes}
+  # The relay sees what the client sends only if it accepts connections.
+  - relay: {freeze: leader}
   - relay: {resume: leader}
   - until: {probes: 1}
-  - {check: {hits: 11}, expect: {anyOf: [*admitted, {deniedBy: default/hourly/hour}]}}
-  - relay: {thaw: probes}
+  - *known
+  - relay: {thaw: leader}
   - *limited
   - {observed: {}, expect: {openByClient: $open}}
 
