@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Iterator
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -11,6 +13,7 @@ import pytest
 from quorate import Client
 
 from .cluster import Cluster
+from .either_client import Connect, EitherClient
 
 POLICIES = """
 apiVersion: quorate.dev/v1alpha1
@@ -95,6 +98,13 @@ def billing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def spender(billing: Cluster) -> Iterator[Client]:
     with Client(billing.urls, timeout=10) as client:
         yield client
+
+
+@pytest.fixture(params=["threads", "tasks"])
+def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
+    """Creates clients of one kind, with the arguments of `Client`."""
+    with ExitStack() as stack:
+        yield partial(EitherClient, request.param, stack)
 
 
 @pytest.fixture

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 import sys
 import threading
+import time
 from collections import deque
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from datetime import datetime, timezone
 from typing import Any
@@ -16,7 +20,37 @@ from quorate.errors import Unencodable
 
 Json = dict[str, Any]
 THREADS_MAX = 1000
+LOAD_THREADS_MAX = 2500
 OUTPUT = threading.Lock()
+
+
+class Warnings(logging.Handler):
+    def __init__(self) -> None:
+        super().__init__(logging.WARNING)
+        self.lines: deque[str] = deque(maxlen=1000)
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.lines.append(record.getMessage())
+
+
+class Observed:
+    def __init__(self) -> None:
+        self.counts = dict.fromkeys(["admitted", "denied", "openByClient", "openByPolicy", "failed"], 0)
+        self.mutex = threading.Lock()
+
+    def __call__(self, seen: quorate.Observation) -> None:
+        if seen.failed_open:
+            kind = "openByClient" if seen.failed_open == "client" else "openByPolicy"
+        elif seen.decision is None or seen.decision.is_unavailable:
+            kind = "failed"
+        else:
+            kind = "admitted" if seen.decision else "denied"
+        with self.mutex:
+            self.counts[kind] += 1
+
+
+WARNINGS = Warnings()
+OBSERVED: dict[int, Observed] = {}
 
 
 def client_arguments(call: Json) -> Json:
@@ -27,6 +61,7 @@ def client_arguments(call: Json) -> Json:
         "prefer_leader": call["preferLeader"],
         "on_unavailable": "raise" if call["onUnavailable"] == "error" else call["onUnavailable"],
         "token": call.get("token"),
+        "observer": OBSERVED.setdefault(call["n"], Observed()),
     }
 
 
@@ -64,8 +99,35 @@ def count(reservation: quorate.Reservation, call: Json) -> None:
         reservation.used(cost, unit)
 
 
-def seconds(time: datetime | None) -> int | None:
-    return None if time is None else int(time.timestamp())
+def seconds(date: datetime | None) -> int | None:
+    return None if date is None else int(date.timestamp())
+
+
+def starts(call: Json) -> Iterator[float]:
+    """When the checks of a load are due. A late start counts as latency."""
+    first = time.time()
+    return (first + i / call["rate"] for i in range(round(call["rate"] * call["seconds"])))
+
+
+def sample(start: float, decision: quorate.Decision | None) -> list[Any]:
+    if decision is None:
+        outcome = "error"
+    elif decision.is_unavailable:
+        outcome = "open" if decision else "closed"
+    else:
+        outcome = "admit" if decision else "deny"
+    return [start * 1000, (time.time() - start) * 1000, outcome]
+
+
+def make_without_io(call: Json) -> Json:
+    match call["op"]:
+        case "observed":
+            return dict(OBSERVED[call["client"]].counts)
+        case "warnings":
+            return {"lines": list(WARNINGS.lines)}
+        case "addressKey":
+            return {"key": quorate.address({"client": (call["address"], 0), "headers": []})}
+    raise NotImplementedError(call["op"])
 
 
 def of_limit(limit: quorate.Limit) -> Json:
@@ -153,7 +215,9 @@ def of_error(error: BaseException) -> Json:
             return {"kind": "unavailable", "mayHaveHappened": error.may_have_happened}
         case quorate.Denied():
             return {"kind": "denied", "decision": of_decision(error.decision)}
-        case asyncio.CancelledError():
+        case quorate.ClientClosed():
+            return {"kind": "closed"}
+        case asyncio.CancelledError() | asyncio.TimeoutError():
             return {"kind": "cancelled"}
     return {"kind": "other"}
 
@@ -208,9 +272,11 @@ class Threads:
                 return of_decision(reservation.decision)
             case "settle":
                 block, reservation = self.blocks.pop(call["reservation"])
-                count(reservation, call)
-                block.__exit__(None, None, None)
-                return of_settlement(reservation)
+                try:
+                    count(reservation, call)
+                finally:
+                    block.__exit__(None, None, None)
+                return {} if call.get("quietly") else of_settlement(reservation)
             case "account":
                 return of_account(self.clients[call["client"]].account(call["policy"], call["key"]))
             case "adjust":
@@ -221,7 +287,26 @@ class Threads:
             case "events":
                 batches = self.clients[call["client"]].events(call["namespace"], after=call["after"] or None)
                 return of_events(next(batch for batch in batches if batch.events))
-        raise NotImplementedError(call["op"])
+            case "close":
+                self.clients[call["client"]].shutdown(None if call.get("wait") else 0)
+                return {}
+            case "load":
+                return {"samples": self.load(call)}
+        return make_without_io(call)
+
+    def load(self, call: Json) -> list[list[Any]]:
+        def check(start: float) -> list[Any]:
+            try:
+                return sample(start, self.clients[call["client"]].check(**arguments(call)))
+            except quorate.QuorateError:
+                return sample(start, None)
+
+        with ThreadPoolExecutor(LOAD_THREADS_MAX) as threads:
+            checks = []
+            for start in starts(call):
+                time.sleep(max(start - time.time(), 0))
+                checks.append(threads.submit(check, start))
+        return [each.result() for each in checks]
 
 
 class Tasks:
@@ -249,7 +334,7 @@ class Tasks:
                 self.clients[call["n"]] = quorate.AsyncClient(**client_arguments(call))
                 return {}
             case "check":
-                return of_decision(await self.clients[call["client"]].check(**arguments(call)))
+                return of_decision(await self.check(call))
             case "report":
                 return of_decision(await self.clients[call["client"]].report(**arguments(call)))
             case "reserve":
@@ -259,9 +344,11 @@ class Tasks:
                 return of_decision(reservation.decision)
             case "settle":
                 block, reservation = self.blocks.pop(call["reservation"])
-                count(reservation, call)
-                await block.__aexit__(None, None, None)
-                return of_settlement(reservation)
+                try:
+                    count(reservation, call)
+                finally:
+                    await block.__aexit__(None, None, None)
+                return {} if call.get("quietly") else of_settlement(reservation)
             case "account":
                 return of_account(await self.clients[call["client"]].account(call["policy"], call["key"]))
             case "adjust":
@@ -276,10 +363,33 @@ class Tasks:
                 if call["call"] in self.tasks:
                     self.tasks[call["call"]].cancel()
                 return {}
-        raise NotImplementedError(call["op"])
+            case "close":
+                await self.clients[call["client"]].shutdown(None if call.get("wait") else 0)
+                return {}
+            case "load":
+                return {"samples": await self.load(call)}
+        return make_without_io(call)
+
+    async def check(self, call: Json) -> quorate.Decision:
+        deadline = call["deadlineMs"] / 1000 if "deadlineMs" in call else None
+        return await asyncio.wait_for(self.clients[call["client"]].check(**arguments(call)), deadline)
+
+    async def load(self, call: Json) -> list[list[Any]]:
+        async def check(start: float) -> list[Any]:
+            try:
+                return sample(start, await self.check(call))
+            except (quorate.QuorateError, asyncio.TimeoutError):
+                return sample(start, None)
+
+        checks = []
+        for start in starts(call):
+            await asyncio.sleep(start - time.time())
+            checks.append(asyncio.create_task(check(start)))
+        return await asyncio.gather(*checks)
 
 
 if __name__ == "__main__":
+    logging.getLogger("quorate").addHandler(WARNINGS)
     match sys.argv[1:]:
         case ["sync"]:
             Threads().run()

@@ -9,17 +9,23 @@ import socket
 import threading
 from concurrent.futures import Future
 from contextlib import suppress
+from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from .cluster import HTTP, free_port
 from .waiting import PATIENCE
 
+ADMITTED = {"admitted": True, "limits": []}
+DENIED = {"admitted": False, "limits": []}
+FAILED_OPEN = {**ADMITTED, "unavailable": True}
+
 
 class Arrival:
     """A request that waits at the gate."""
 
-    def __init__(self, url: str, content: bytes, connection: socket.socket) -> None:
+    def __init__(self, url: str, content: bytes, headers: Message, connection: socket.socket) -> None:
+        self.headers = headers
         self._url, self._content, self._connection = url, content, connection
         self.response: Future[tuple[int, bytes] | None] = Future()
 
@@ -50,25 +56,31 @@ class Arrival:
 class Gate:
     """Hangs up on the requests that still wait when its `with` block ends."""
 
-    def __init__(self, node: str) -> None:
+    def __init__(self, node: str, address: tuple[str, int] | None = None) -> None:
         self.arrivals: list[Arrival] = []
         self._unseen: queue.Queue[Arrival] = queue.Queue()
+        self.probes: queue.Queue[Arrival] = queue.Queue()
+        """Probes and requests for the node's health. `next` skips them, because a timer decides when they come."""
         gate = self
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
-                content = self.rfile.read(int(self.headers["content-length"]))
-                arrival = Arrival(node + self.path, content, self.connection)
+                content = self.rfile.read(int(self.headers.get("content-length", 0)))
+                arrival = Arrival(node + self.path, content, self.headers, self.connection)
                 gate.arrivals.append(arrival)
-                gate._unseen.put(arrival)
+                is_probe = self.path == "/health" or "quorate-probe" in self.headers
+                (gate.probes if is_probe else gate._unseen).put(arrival)
                 if response := arrival.response.result(PATIENCE):
                     with suppress(OSError):
                         self.send_response_only(response[0])
                         self.end_headers()
                         self.wfile.write(response[1])
 
-        self._server = ThreadingHTTPServer(("127.0.0.1", free_port()), Handler)
-        self.url = f"http://127.0.0.1:{self._server.server_port}"
+            do_GET = do_POST
+
+        host, port = address or ("127.0.0.1", free_port())
+        self._server = ThreadingHTTPServer((host, port), Handler)
+        self.url = f"http://{host}:{port}"
 
     def next(self) -> Arrival:
         """Waits for the next request."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
+import logging
 import multiprocessing
 import signal
 import threading
@@ -18,10 +20,9 @@ from quorate import AsyncClient, Client, Decision, RequestRejected, Unavailable
 from quorate._combiner import Combiner
 
 from .cluster import Cluster
-from .gate import Arrival, Gate
+from .gate import ADMITTED, Arrival, Gate
 from .waiting import PATIENCE, eventually, until
 
-ADMITTED = {"admitted": True, "limits": []}
 TIMEOUT = 2 * PATIENCE
 """Longer than a test waits, so that no test mistakes a timeout for the end that it expects."""
 
@@ -86,6 +87,7 @@ def gate(cluster: Cluster, stack: ExitStack, monkeypatch: pytest.MonkeyPatch) ->
     """It ends before `stack`, so that the callers there are not left waiting."""
     # Only the end of a request sends a batch, however busy the machine is.
     monkeypatch.setattr("quorate._combiner.COLLECT_SECONDS_MAX", 2 * PATIENCE)
+    monkeypatch.setattr("quorate._combiner.STALLED_SECONDS", 2 * PATIENCE)
     with Gate(cluster.urls[0]) as gate:
         yield gate
 
@@ -107,6 +109,49 @@ def test_stalled_request_holds_nobody_up(callers: Callers, gate: Gate, monkeypat
     assert request.clients == "a", "one collected check has the single form"
     request.answer(200, ADMITTED)
     assert (check.result().admitted, stalled.done()) == (True, False)
+
+
+def test_nobody_collects_behind_a_stalled_request(
+    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._combiner.STALLED_SECONDS", 0)
+    callers.in_flight()
+    callers.check("a")
+    assert gate.next().clients == "a"
+
+
+def test_checks_that_wait_at_a_node_leave_turns_for_others(
+    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._queues.TURNS_MAX", 2)
+    monkeypatch.setattr("quorate._combiner.SINGLE_MAX", 1)
+    monkeypatch.setattr("quorate._combiner.STALLED_SECONDS", 0)
+    callers.in_flight()
+    callers.check("closed")
+    request = gate.next()
+    assert request.clients == ["closed"], "a node hands back only from the combined form"
+    request.answer(200, {"responses": [{"resend": True}]})
+    assert gate.next().clients == "closed"
+    check = callers.check("open")
+    gate.next().answer(200, {"responses": [{"status": 200, "body": ADMITTED}]})
+    assert check.result()
+
+
+def test_shared_request_carries_the_context_of_no_caller(tasks: Callers, monkeypatch: pytest.MonkeyPatch) -> None:
+    trace, seen = contextvars.ContextVar("trace", default="nobody"), []
+    check = tasks.client.check
+
+    async def traced(name: str, domain: str) -> Any:
+        trace.set(name)
+        return await check(name, domain=domain)
+
+    # httpx logs each request in the context in which a tracing library would see it.
+    monkeypatch.setattr(logging.getLogger("httpx"), "info", lambda *_: seen.append(trace.get()))
+    monkeypatch.setattr(tasks.client, "check", traced)
+    checks, request = tasks.combined("a", "b")
+    request.answer(200, {"responses": [{"status": 200, "body": ADMITTED}] * 2})
+    assert all(each.result() for each in checks)
+    assert seen == ["lone", "nobody"]
 
 
 def test_full_batch_is_sent_and_a_huge_check_goes_alone(callers: Callers, gate: Gate) -> None:

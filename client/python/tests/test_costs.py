@@ -58,13 +58,6 @@ def test_count_of_0_refunds_the_hits_of_a_reservation_with_costs(spender: Client
     assert used(spender, name) == (0, 0, 7)
 
 
-@pytest.fixture
-def log(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> pytest.LogCaptureFixture:
-    """The log of a process that has not warned of a mistake yet."""
-    monkeypatch.setattr("quorate._mistakes._warned_at", {})
-    return caplog
-
-
 @pytest.mark.parametrize(
     ("counts", "warnings"),
     [
@@ -78,50 +71,50 @@ def log(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> py
     ],
 )
 def test_uncounted_unit_is_logged_unless_nothing_was_counted(
-    spender: Client, name: str, log: pytest.LogCaptureFixture, counts: dict[str | None, int], warnings: list[str]
+    spender: Client, name: str, caplog: pytest.LogCaptureFixture, counts: dict[str | None, int], warnings: list[str]
 ) -> None:
     with spender.reserve({"team": name}, domain="llm", costs={"tokens": 400, "usd": 40}) as budget:
         for unit, count in counts.items():
             budget.used_in_total(count, unit)
-    assert [re.split(", (so|because) ", message)[0] for message in log.messages] == warnings
+    assert [re.split(", (so|because) ", message)[0] for message in caplog.messages] == warnings
 
 
 @pytest.mark.parametrize(("reserved", "counted"), [(400, 0), (1, 170)])
 def test_hits_that_no_limit_takes_are_logged(
-    spender: Client, name: str, log: pytest.LogCaptureFixture, reserved: int, counted: int
+    spender: Client, name: str, caplog: pytest.LogCaptureFixture, reserved: int, counted: int
 ) -> None:
     assert spender.check(name, domain="tokens")
     assert spender.check(name, domain="calls", hits=2)
     with spender.reserve(name, domain="tokens") as budget:
         budget.used(5, "tokens")
-    assert log.messages == []
+    assert caplog.messages == []
     with spender.reserve(name, reserved, domain="tokens") as budget:
         budget.used(counted)
-    assert log.messages == ["hits were not charged, because every matching limit has a unit; give costs in 'tokens'"]
+    assert caplog.messages == ["hits were not charged, because every matching limit has a unit; give costs in 'tokens'"]
 
 
-def test_repeated_unused_cost_is_logged_once(spender: Client, name: str, log: pytest.LogCaptureFixture) -> None:
+def test_repeated_unused_cost_is_logged_once(spender: Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
     for _ in range(2):
         spender.report(name, domain="tokens", costs={"token": 5, "tokens": 1})
-    (message,) = log.messages
+    (message,) = caplog.messages
     assert message.startswith("costs in 'token' were not charged")
 
 
-def test_unrecorded_report_is_logged_once(spender: Client, name: str, log: pytest.LogCaptureFixture) -> None:
+def test_unrecorded_report_is_logged_once(spender: Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
     assert spender.report(name, domain="calls", hits=1).is_recorded
-    assert log.messages == []
+    assert caplog.messages == []
     for _ in range(2):
         spender.report(name, domain="misspelled", hits=1)
-    (message,) = log.messages
+    (message,) = caplog.messages
     assert message.startswith("a report was not recorded ('no_policy')")
 
 
-def test_exempt_report_is_not_logged(log: pytest.LogCaptureFixture) -> None:
+def test_exempt_report_is_not_logged(caplog: pytest.LogCaptureFixture) -> None:
     body = b'{"admitted": true, "limits": [], "recorded": false, "reason": "exempt"}'
     response = b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%s" % (len(body), body)
     with FakeNode(lambda connection: connection.sendall(response)) as node, Client(node.url) as client:
         assert client.report("a", hits=1).reason == "exempt"
-    assert log.messages == []
+    assert caplog.messages == []
 
 
 def test_denial_by_a_balance_names_its_unit_and_suggests_a_grant(spender: Client, name: str) -> None:

@@ -19,6 +19,7 @@ from werkzeug.test import Client as Browser
 from quorate import Client, Settled, hashed_key
 
 from .cluster import HTTP, PROGRAM, REPOSITORY, Cluster
+from .released import released_files
 from .waiting import eventually
 
 README = REPOSITORY / "client/python/README.md"
@@ -91,6 +92,8 @@ async def disconnect(app: Any, path: str, query: bytes, pieces: int) -> None:
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("QUORATE_TOKEN", "3b1f\n")
+    if not settings.configured:
+        settings.configure(ROOT_URLCONF=type("Urls", (), {"urlpatterns": []}), ALLOWED_HOSTS=["localhost"])
     # The guide replaces it.
     handler = signal.getsignal(signal.SIGTERM)
     yield tmp_path
@@ -106,7 +109,6 @@ def test_examples_of_the_readme_print_what_it_shows(
 def test_examples_of_the_guide_print_what_it_shows(
     cluster: Cluster, client: Client, folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    settings.configure(ROOT_URLCONF=type("Urls", (), {"urlpatterns": []}), ALLOWED_HOSTS=["localhost"])
     variables = run(GUIDE, cluster, folder, capsys)
     assert [part for part, _ in variables["reports"]] == ["sales", "stock"]
     variables["admin"].close()
@@ -142,6 +144,14 @@ def test_examples_of_the_guide_print_what_it_shows(
 
     eventually(lambda: hashed_key("sk-dora") in usage())
     assert "sk-dora" not in usage()
+
+
+def test_examples_of_the_released_guide_still_print_what_it_shows(
+    own_cluster: Cluster, folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    variables = run(released_files("docs/guides/python.md", folder), own_cluster, folder, capsys)
+    for name in ("client", "admin"):
+        variables[name].close()
 
 
 def test_example_of_a_slot_charges_one_hit(cluster: Cluster, folder: Path) -> None:

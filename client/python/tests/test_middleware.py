@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -55,6 +56,15 @@ def test_requests_beyond_the_quota_get_429(cluster: Cluster, serve: Serve, name:
     assert denied.json() == {"title": "The quota is used up", "status": 429}
     # Another client has its own quota.
     assert server.get("/", headers={"x-api-key": f"{name}-2"}).status_code == 200
+
+
+def test_two_middlewares_list_both_limits(cluster: Cluster, name: str) -> None:
+    app, client = FastAPI(), AsyncClient(cluster.urls, timeout=10)
+    for domain in ("web", "test"):
+        app.add_middleware(RateLimitMiddleware, client=client, count_by=lambda _: name, domain=domain)
+    headers = TestClient(app).get("/").headers
+    for field in ("ratelimit", "ratelimit-policy"):
+        assert re.findall('"(.+?)"', headers[field]) == ["default/web/hour", "default/clients/hour"]
 
 
 def test_websockets_count_when_they_connect(cluster: Cluster, serve: Serve, name: str) -> None:

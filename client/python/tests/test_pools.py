@@ -22,6 +22,7 @@ ERRORS = [
     NotAcquired("backup", "worker-3"),
     LockLost("backup"),
     quorate.MissedEvents("0001-17"),
+    quorate.ClientClosed("the client was shut down"),
 ]
 
 

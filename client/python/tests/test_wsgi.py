@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from typing import Any
 from wsgiref.validate import validator
@@ -41,9 +42,13 @@ def test_requests_beyond_the_quota_get_429(client: Client, name: str) -> None:
 
 
 @pytest.mark.parametrize("key", ["a" * 300, "\xff"], ids=["long", "not UTF-8"])
-def test_key_that_cannot_be_counted_is_refused_unless_it_is_hashed(client: Client, name: str, key: str) -> None:
+def test_key_that_cannot_be_counted_is_refused_unless_it_is_hashed(
+    client: Client, name: str, key: str, caplog: pytest.LogCaptureFixture
+) -> None:
     answer = get(WSGIRateLimitMiddleware(welcome, client, header("X-Api-Key")), HTTP_X_API_KEY=key)
     assert (answer.status_code, answer.json()["title"]) == (400, "The request cannot be counted")
+    (warning,) = caplog.messages
+    assert ("cannot be counted" in warning, key[:10] in warning) == (True, False)
     hashed = WSGIRateLimitMiddleware(welcome, client, header("X-Api-Key", hashed=True))
     assert get(hashed, HTTP_X_API_KEY=key + name).status_code == 200
 
@@ -52,6 +57,13 @@ def test_requests_without_a_decision_get_503_unless_they_have_no_limit() -> None
     with Client("http://127.0.0.1:1") as client:
         app = WSGIRateLimitMiddleware(welcome, client, lambda environ: environ.get("HTTP_USER"))
         assert (get(app, HTTP_USER="a").status_code, get(app).status_code) == (503, 200)
+
+
+def test_two_middlewares_list_both_limits(client: Client, name: str) -> None:
+    app = WSGIRateLimitMiddleware(WSGIRateLimitMiddleware(welcome, client, domain="web"), client, domain="test")
+    headers = get(app, REMOTE_ADDR=name).headers
+    for field in ("ratelimit", "ratelimit-policy"):
+        assert re.findall('"(.+?)"', headers[field]) == ["default/web/hour", "default/clients/hour"]
 
 
 def test_response_is_streamed_and_closed(client: Client, name: str) -> None:

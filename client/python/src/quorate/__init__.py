@@ -4,8 +4,9 @@
 and `WSGIRateLimitMiddleware` those to a WSGI application.
 """
 
+from ._calls import Observation
 from ._check import Descriptors, OnUnavailable
-from ._count_by import address, hashed_key, header
+from ._count_by import address, address_with, hashed_key, header
 from ._lock import Lock
 from ._period_lists import AsyncPeriods, Periods
 from ._reservation import Reservation
@@ -14,7 +15,16 @@ from .answers import Decision, Limit, Settled
 from .asgi import RateLimitMiddleware
 from .async_client import AsyncClient
 from .client import Client
-from .errors import Denied, LockLost, MissedEvents, NotAcquired, QuorateError, RequestRejected, Unavailable
+from .errors import (
+    ClientClosed,
+    Denied,
+    LockLost,
+    MissedEvents,
+    NotAcquired,
+    QuorateError,
+    RequestRejected,
+    Unavailable,
+)
 from .wsgi import WSGIRateLimitMiddleware
 
 __all__ = [
@@ -24,6 +34,7 @@ __all__ = [
     "AsyncClient",
     "AsyncPeriods",
     "Client",
+    "ClientClosed",
     "Decision",
     "Denied",
     "Descriptors",
@@ -35,6 +46,7 @@ __all__ = [
     "LockLost",
     "MissedEvents",
     "NotAcquired",
+    "Observation",
     "OnUnavailable",
     "Period",
     "Periods",
@@ -46,6 +58,7 @@ __all__ = [
     "Unavailable",
     "WSGIRateLimitMiddleware",
     "address",
+    "address_with",
     "hashed_key",
     "header",
 ]

@@ -5,19 +5,23 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import Context
 from typing import TypeVar
 
 import anyio
 import httpx
 
+from ._calls import Call
 from ._combiner import Combiner
-from ._connections import Closed, Connections
+from ._connections import Connections
 from ._holding import Holding
-from ._http import REQUEST_SENT, Body, Options, arguments, failure
+from ._http import REQUEST_SENT, Exchange, Options, for_one_connection
 from ._io import Signal, Work
+from ._probes import ask_skipped_nodes
 from ._queues import Places, Queues
 from ._step_loop import take_steps
 from ._steps import NO_ANSWER, Failure, Reply, Send, Steps
+from .errors import ClientClosed
 
 T = TypeVar("T")
 
@@ -32,6 +36,10 @@ class TaskSignal:
         """As `Signal.set`."""
         self._event.set()
 
+    def is_set(self) -> bool:
+        """As `Signal.is_set`."""
+        return self._event.is_set()
+
     async def wait(self, seconds: float) -> None:
         """As `Signal.wait`."""
         with anyio.move_on_after(seconds):
@@ -42,7 +50,8 @@ class AsyncTransport:
     """What an `AsyncClient` has in one event loop: connections, queues, and what it holds."""
 
     def __init__(self, options: Options, combine: bool) -> None:
-        self._connections = Connections(lambda: httpx.AsyncClient(**options.for_one_connection()))
+        self._options = options
+        self._connections = Connections(lambda tls: httpx.AsyncClient(**for_one_connection(tls)))
         self._queues = Queues()
         self._combiner = Combiner() if combine else None
         self._started: dict[asyncio.Task[None], anyio.CancelScope] = {}
@@ -51,13 +60,13 @@ class AsyncTransport:
         self.held: set[Holding] = set()
         """What `aclose` gives back."""
 
-    async def run(self, steps: Steps[T]) -> T:
+    async def run(self, steps: Steps[T], call: Call | None = None) -> T:
         """Takes all steps in the calling task."""
-        return await take_steps(steps, self._queues, self._combiner, self, asyncio.sleep)
+        return await take_steps(steps, call, self._queues, self._combiner, self, anyio.sleep)
 
     async def run_until_closed(self, steps: Steps[None]) -> None:
         """As `run`, for a task in the background, whose error nobody would receive."""
-        with suppress(Closed):
+        with suppress(ClientClosed):
             await self.run(steps)
 
     def finish(self, steps: Steps[None]) -> asyncio.Task[None]:
@@ -71,8 +80,9 @@ class AsyncTransport:
         """As `Io.signal`."""
         return TaskSignal()
 
-    def start(self, work: Work, on_end: Callable[[], None]) -> Callable[[], object]:
-        """As `Io.start`."""
+    def start(self, work: Work, on_end: Callable[[], None], context: Context) -> Callable[[], object]:
+        """As `Io.start`. It raises in Trio."""
+        loop = asyncio.get_running_loop()
         # Unlike `Task.cancel`, a scope does not interrupt httpx while it closes a connection.
         scope = anyio.CancelScope()
 
@@ -80,7 +90,7 @@ class AsyncTransport:
             with scope:
                 await work()
 
-        task = asyncio.create_task(run(), name="quorate-checks")
+        task = context.run(loop.create_task, run(), name="quorate-checks")
         self._started[task] = scope
         task.add_done_callback(self._started.pop)
         # A task that is cancelled before its first step runs no `finally`.
@@ -95,18 +105,19 @@ class AsyncTransport:
                 places.note_progress()
                 places.end_turn()
 
-        connection, reply = self._connections.take(step.node), None
+        ask_skipped_nodes(self._options, step.node)
+        exchange = Exchange(self._options, step)
+        connection, reply = self._connections.take(step.node, self._options.trust.context()), None
         try:
-            async with connection.stream(**arguments(step, end_turn_when_sent)) as response:
-                body = Body(step)
+            async with connection.stream(**exchange.begin(end_turn_when_sent)) as response:
                 async for part in response.aiter_raw():
-                    body.add(part)
-            reply = body.reply(response)
+                    exchange.add(part)
+            reply = exchange.reply(response)
             if places and reply.status not in NO_ANSWER:
                 places.note_progress()
             return reply
         except httpx.TransportError as error:
-            return failure(step, error)
+            return exchange.failure(error)
         finally:
             await _close(self._connections.give_back(connection, is_intact=reply is not None))
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import logging
-import time
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
 from numbers import Real
 from typing import Any, Literal
 
 from ._counts import check_unit, check_used, whole
+from ._mistakes import warn_of_unrecorded_report, warn_of_unused_amounts
 from ._nodes import Nodes
 from ._steps import Request, Steps, call, duration, insist, turn
+from ._warnings import Warnings
 from .answers import Decision, read_decision, read_report
 from .errors import Unavailable
 
@@ -20,31 +20,17 @@ Descriptors = str | Mapping[str, str] | Sequence[Mapping[str, str]]
 OnUnavailable = Literal["deny", "allow", "raise"]
 """What a request gets if no node decides."""
 
-log = logging.getLogger("quorate")
-REPORT_EVERY = 60.0
-"""Seconds between two warnings about requests without a decision."""
 REPEAT_MAX = 50.0
 """Seconds for which a report is repeated at most. Without an account, nodes forget its id after a minute."""
 
 
-class Undecided:
-    """Decides requests for which no node could. Threads may share it."""
-
-    def __init__(self, default: OnUnavailable) -> None:
-        self._default = check_choice(default)
-        self._reported_at = float("-inf")
-
-    def decide(self, error: Unavailable, choice: OnUnavailable | None, hits: int) -> Decision:
-        """Returns the decision that the caller has chosen for this case, or raises the error."""
-        choice = self._default if choice is None else check_choice(choice)
-        if choice == "raise":
-            raise error
-        if time.monotonic() - self._reported_at >= REPORT_EVERY:
-            self._reported_at = time.monotonic()
-            log.warning("requests are %s without a decision: %s", "admitted" if choice == "allow" else "denied", error)
-        admitted = choice == "allow"
-        granted = hits if admitted else 0
-        return Decision(admitted, granted=granted, is_unavailable=True, error=str(error), error_code=error.code)
+def decide_alone(error: Unavailable, choice: OnUnavailable, hits: int) -> Decision:
+    """Returns the decision that the caller has chosen for the case that no node decides, or raises the error."""
+    if check_choice(choice) == "raise":
+        raise error
+    admitted = choice == "allow"
+    granted = hits if admitted else 0
+    return Decision(admitted, granted=granted, is_unavailable=True, error=str(error), error_code=error.code)
 
 
 def check_choice(choice: OnUnavailable) -> OnUnavailable:
@@ -98,24 +84,28 @@ def check_body(
 
 
 def check(
-    nodes: Nodes, undecided: Undecided, body: dict[str, Any], choice: OnUnavailable | None, timeout: float
+    nodes: Nodes, warnings: Warnings, body: dict[str, Any], choice: OnUnavailable, timeout: float
 ) -> Steps[Decision]:
     """Counts a request. Without an id it is sent again only if it surely did not arrive."""
-    if choice is not None:
-        check_choice(choice)
+    check_choice(choice)
     hits = body["hits"]
     only_reads = hits == 0 and not any(body.get("costs", {}).values())
     request = Request("POST", "/v1/check", body, is_repeatable="id" in body or only_reads, is_check=True)
     try:
         left = yield from turn("ask", timeout)
         reply = yield from call(nodes, request, left)
-        return read_decision(reply, hits)[0]
+        decision, _ = read_decision(reply, hits)
     except Unavailable as error:
-        return undecided.decide(error, choice, hits)
+        return decide_alone(error, choice, hits)
+    warn_of_unused_amounts(warnings, decision, hits)
+    return decision
 
 
-def report(nodes: Nodes, body: dict[str, Any], timeout: float) -> Steps[Decision]:
+def report(nodes: Nodes, warnings: Warnings, body: dict[str, Any], timeout: float) -> Steps[Decision]:
     """Charges what was spent, once. Raises `Unavailable`, because admitting it without a decision would lose it."""
     request = Request("POST", "/v1/report", {"id": new_id(), **body})
     reply = yield from insist(nodes, request, min(timeout, REPEAT_MAX), "ask")
-    return read_report(reply, body["hits"])
+    decision = read_report(reply, body["hits"])
+    warn_of_unused_amounts(warnings, decision, body["hits"])
+    warn_of_unrecorded_report(warnings, decision)
+    return decision

@@ -14,10 +14,8 @@ Outcome = Reply | Failure | None
 
 
 def combine(checks: Sequence[Send], timeout: float) -> Send:
-    """Returns one request for checks to the same node. A single check keeps its form."""
-    content = checks[0].content
-    if len(checks) > 1:
-        content = b'{"requests":[%b]}' % b",".join(check.content for check in checks)
+    """Returns one request for checks to the same node."""
+    content = b'{"requests":[%b]}' % b",".join(check.content for check in checks)
     # If no connection is made, each check must learn that while it has time for another node.
     connect_timeout = min(check.connect_timeout for check in checks)
     return replace(checks[0], content=content, connect_timeout=connect_timeout, timeout=timeout)
@@ -25,7 +23,7 @@ def combine(checks: Sequence[Send], timeout: float) -> Send:
 
 def split(checks: Sequence[Send], answer: Reply | Failure) -> Sequence[Outcome]:
     """Returns the outcome of each check of a request that `combine` has made."""
-    if isinstance(answer, Failure) or len(checks) == 1 or answer.status >= 500:
+    if isinstance(answer, Failure) or answer.status >= 500:
         return [answer] * len(checks)
     if answer.status >= 300:
         return [None] * len(checks)
@@ -37,9 +35,9 @@ def split(checks: Sequence[Send], answer: Reply | Failure) -> Sequence[Outcome]:
         return [replace(answer, body=b"")] * len(checks)
 
 
-def is_from_older_node(checks: Sequence[Send], answer: Reply | Failure) -> bool:
+def is_from_older_node(answer: Reply | Failure) -> bool:
     """Whether the node does not know combined requests. One that does rejects each invalid check separately."""
-    return len(checks) > 1 and isinstance(answer, Reply) and answer.status == 400
+    return isinstance(answer, Reply) and answer.status == 400
 
 
 def _outcome(check: Send, response: Any, whole: Reply) -> Reply | None:

@@ -11,16 +11,23 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
+from contextvars import Context
 from dataclasses import replace
 
 from ._combined import Outcome, combine, is_from_older_node, split
 from ._io import Io
 from ._nodes import Node
+from ._patience import Patience
 from ._queues import Places
 from ._steps import NO_ANSWER, Failure, Reply, Send
 
 COLLECT_SECONDS_MAX = 0.005
 """How long a batch waits for a request in flight, so that a stalled one delays nobody."""
+STALLED_SECONDS = 0.1
+"""No batch waits for a request that has been in flight for this long."""
+SINGLE_MAX = 30
+"""With this many requests in flight, even a single check gets the combined form. A node without a quorum then hands it
+back if it fails closed, so such checks cannot take all turns while they wait."""
 BATCH_BYTES_MAX = 256 << 10
 """The size of a batch's checks. Each check has a turn, so `TURNS_MAX` bounds their number."""
 IN_FLIGHT_MAX = 100
@@ -61,18 +68,19 @@ class Combiner:
     def __init__(self) -> None:
         # A signal handler may make a check in a thread that is in here.
         self._mutex = threading.RLock()
-        self._in_flight: dict[Check | Batch, Node] = {}
+        self._in_flight: dict[Check | Batch, tuple[Node, float]] = {}
+        """With the time until which checks are collected behind them."""
         self._collecting: dict[Node, Batch] = {}
         self._older_until: dict[Node, float] = {}
 
-    async def send(self, step: Send, places: Places, io: Io) -> Reply | Failure:
-        """Returns what `io.send` would return for this check."""
+    async def send(self, step: Send, places: Places, patience: Patience) -> Outcome:
+        """Returns what `Io.send` would return for this check, or None if it still needs a request of its own."""
         check = Check(step)
         try:
-            self._join(check, io)
+            self._join(check, patience.io)
             if check.batch is None:
-                return await io.send(step, places)
-            await check.batch.ended.wait(check.deadline - time.monotonic())
+                return await patience.send(step, places)
+            await patience.wait(check.batch.ended, check.deadline - time.monotonic())
         finally:
             self._leave(check)
 
@@ -81,12 +89,7 @@ class Combiner:
             raise outcome
         if isinstance(outcome, Reply) and outcome.status not in NO_ANSWER:
             places.note_progress()
-        if outcome is not None:
-            return outcome
-        left = check.deadline - time.monotonic()
-        if left <= 0:
-            return Failure(f"{step.url}: timed out before the check was sent", may_have_arrived=False)
-        return await io.send(replace(step, connect_timeout=min(step.connect_timeout, left), timeout=left), places)
+        return outcome
 
     def _join(self, check: Check, io: Io) -> None:
         """Puts a check into a batch, unless its caller is to send it."""
@@ -94,8 +97,10 @@ class Combiner:
         with self._mutex:
             if size > BATCH_BYTES_MAX or (self._older_until and time.monotonic() < self._older_until.get(node, 0.0)):
                 return
-            if node not in self._in_flight.values():
-                self._in_flight[check] = node
+            now = time.monotonic()
+            is_lone = not any(other == node and now < until for other, until in self._in_flight.values())
+            if is_lone and len(self._in_flight) < SINGLE_MAX:
+                self._in_flight[check] = node, now + STALLED_SECONDS
                 return
             batch = self._collecting.get(node)
             if batch is not None and batch.bytes + size > BATCH_BYTES_MAX:
@@ -105,6 +110,8 @@ class Combiner:
                 check.batch = batch
                 batch.bytes += size
                 batch.waiting.append(check)
+                if is_lone:
+                    self._close(batch)
 
     def _leave(self, check: Check) -> None:
         """Ends a caller's attempt. If its check is not sent yet, it never will be."""
@@ -122,8 +129,9 @@ class Combiner:
             return None
         batch = Batch(node, io)
         # It starts before others can join, so that a `KeyboardInterrupt` here leaves no check without a sender.
+        # Its context is empty, because the request must not carry one caller's trace and baggage for the others.
         try:
-            batch.cancel = io.start(lambda: self._send_batch(batch, io), lambda: self._end_batch(batch))
+            batch.cancel = io.start(lambda: self._send_batch(batch, io), lambda: self._end_batch(batch), Context())
         except RuntimeError:
             # The interpreter is exiting, or the process may have no more threads.
             return None
@@ -133,12 +141,12 @@ class Combiner:
     def _close(self, batch: Batch) -> None:
         """Lets a batch be sent, with the checks that it has now."""
         if self._collecting.get(batch.node) is batch:
-            self._in_flight[batch] = batch.node
+            self._in_flight[batch] = batch.node, time.monotonic() + STALLED_SECONDS
             del self._collecting[batch.node]
             batch.due.set()
 
     def _end_flight(self, request: Check | Batch) -> None:
-        node = self._in_flight.pop(request, None)
+        node, _ = self._in_flight.pop(request, (None, 0.0))
         if node is not None and node in self._collecting:
             self._close(self._collecting[node])
 
@@ -151,19 +159,26 @@ class Combiner:
             if not checks:
                 return
             batch.is_sent = True
-            unanswered = Failure(f"{checks[0].step.url}: no answer arrived in time", may_have_arrived=True)
+            is_single = len(checks) == 1 and len(self._in_flight) <= SINGLE_MAX
+            unanswered = Failure(
+                f"{checks[0].step.url}: no answer arrived in time", may_have_arrived=True, is_timeout=True
+            )
             for check in checks:
                 check.outcome = unanswered
 
         steps = [check.step for check in checks]
+        timeout = max(check.deadline for check in checks) - now
         try:
-            answer = await io.send(combine(steps, max(check.deadline for check in checks) - now), None)
+            answer = await io.send(replace(steps[0], timeout=timeout) if is_single else combine(steps, timeout), None)
         except Exception as error:
             # A single request would have raised it in its caller, for example because the client was closed.
             for check in checks:
                 check.outcome = error
             return
-        if is_from_older_node(steps, answer):
+        if is_single:
+            checks[0].outcome = replace(answer, send=steps[0]) if isinstance(answer, Reply) else answer
+            return
+        if is_from_older_node(answer):
             self._note_older(batch.node)
         for check, outcome in zip(checks, split(steps, answer), strict=True):
             check.outcome = outcome

@@ -6,12 +6,15 @@ and requests, whenever a request begins or ends. With some hundred calls, that t
 
 from __future__ import annotations
 
+import random
+import ssl
 import threading
 import time
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from typing import Generic, NamedTuple, TypeVar
 
 from ._nodes import Node
+from .errors import ClientClosed
 
 C = TypeVar("C")
 
@@ -19,36 +22,45 @@ IDLE_MAX = 100
 """Connections that stay open for later calls."""
 IDLE_SECONDS_MAX = 5.0
 """After this time httpx does not use a connection again."""
+AGE_SECONDS_MAX = 60.0
+"""An older connection is closed after its request, so that a load balancer can spread the clients over new nodes."""
 
 
-class Closed(RuntimeError):
-    """The client was closed during a call."""
+class Terms(NamedTuple):
+    """What a connection is for."""
+
+    node: Node
+    """httpx would connect again for every change of the node."""
+    tls: ssl.SSLContext
+    """httpx connects again by itself, and would still trust the CAs of that time."""
+    retire_at: float
 
 
 class Connections(Generic[C]):
     """Lends each connection to one request at a time. Its owner closes those that it returns. Threads may share it."""
 
-    def __init__(self, create: Callable[[], C]) -> None:
+    def __init__(self, create: Callable[[ssl.SSLContext], C]) -> None:
         self._create = create
         # The garbage collector or a signal may end a `with` block in a thread that is in here.
         self._mutex = threading.RLock()
-        self._all: dict[C, Node] = {}
-        """Each stays with one node, because httpx would connect again for every change of the node."""
+        self._all: dict[C, Terms] = {}
         self._idle: dict[C, float] = {}
         """With the time since which they are idle, the oldest first."""
         self._keeps_idle = True
         self._is_closed = False
 
-    def take(self, node: Node) -> C:
+    def take(self, node: Node, tls: ssl.SSLContext) -> C:
         """Returns the node's connection that was used last, so that those that a crowd has left behind grow old."""
         with self._mutex:
             if self._is_closed:
-                raise Closed("the client was closed during this call; close it when its calls have ended")
+                raise ClientClosed("the client was closed during this call; close it when its calls have ended")
             for connection in reversed(list(self._idle)):
-                if self._all.get(connection) == node and self._idle.pop(connection, None) is not None:
+                terms = self._all.get(connection)
+                if terms and terms.node == node and terms.tls is tls and self._idle.pop(connection, None) is not None:
                     return connection
-            connection = self._create()
-            self._all[connection] = node
+            connection = self._create(tls)
+            # Connections that were opened together are not replaced together.
+            self._all[connection] = Terms(node, tls, time.monotonic() + AGE_SECONDS_MAX * random.uniform(0.8, 1.2))
             return connection
 
     def give_back(self, connection: C, is_intact: bool) -> list[C]:
@@ -62,7 +74,7 @@ class Connections(Generic[C]):
                     break
                 self._idle.pop(oldest, None)
                 surplus.append(oldest)
-            if is_intact and self._keeps_idle:
+            if is_intact and self._keeps_idle and now < self._all[connection].retire_at:
                 self._idle[connection] = now
             else:
                 surplus.append(connection)

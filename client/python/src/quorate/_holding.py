@@ -10,7 +10,7 @@ from typing import Any
 from ._check import check_seconds
 from ._nodes import Nodes
 from ._steps import Reply, Steps, now
-from .answers import read_seconds
+from .answers import Decision, read_seconds
 
 TTL_MIN = 1.0
 """The fewest seconds for which nodes grant a lock or a reservation."""
@@ -51,7 +51,7 @@ class Holding(ABC):
             self._until = reply.send.at + read_seconds(reply, body)
 
     @abstractmethod
-    def _begin(self) -> Steps[None]:
+    def _begin(self) -> Steps[Decision | None]:
         """Acquires it, or raises. Can be repeated after an interruption."""
 
     @abstractmethod

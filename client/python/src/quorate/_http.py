@@ -1,16 +1,16 @@
-"""Requests and answers as httpx has them. Both transports use it."""
+"""Requests and answers as httpx has them. Both transports and the probes use it."""
 
 from __future__ import annotations
 
-import os
 import ssl
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
 import httpx
 
+from ._credentials import Token, Trust
 from ._nodes import Nodes
 from ._steps import Failure, Reply, Send
 
@@ -24,69 +24,58 @@ NEVER_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 
 @dataclass(frozen=True)
 class Options:
-    """What all connections have in common."""
+    """What all requests of a client have in common."""
 
-    tls: ssl.SSLContext
-    headers: Mapping[str, str]
-
-    @staticmethod
-    def of(
-        nodes: Nodes, token: str | None, verify: bool | ssl.SSLContext, ca: str | os.PathLike[str] | None
-    ) -> Options:
-        """Reads the certificates, if the nodes use TLS."""
-        if ca is not None and verify is not True:
-            raise ValueError("ca, verify: give only one of them")
-        if not nodes.use_tls:
-            # This one trusts nobody, and takes no time to load.
-            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        elif ca is None:
-            tls = httpx.create_ssl_context(verify=verify)
-        else:
-            tls = ssl.create_default_context(cafile=ca)
-        # Without compression, the size of an answer is the size of what is received.
-        headers = {"accept-encoding": "identity", "content-type": "application/json"}
-        if token is not None:
-            headers["authorization"] = f"Bearer {token.strip()}"
-        return Options(tls, headers)
-
-    def for_one_connection(self) -> dict[str, Any]:
-        """Returns the arguments for a client of httpx."""
-        limits = httpx.Limits(max_connections=1, max_keepalive_connections=1)
-        return {"verify": self.tls, "headers": self.headers, "limits": limits, "trust_env": False}
+    nodes: Nodes
+    token: Token | None
+    trust: Trust
 
 
-def arguments(step: Send, trace: Callable[[str, object], object]) -> dict[str, Any]:
-    """Returns a request as httpx takes it. Its timeouts bound the single operations, and `Body` bounds the whole.
-
-    `trace` follows a request whose answer the node may keep back, because its turn must end before that.
-    """
-    timeout = httpx.Timeout(step.timeout, connect=step.connect_timeout, pool=step.connect_timeout)
-    extensions = {"trace": trace} if step.is_waiting else {}
-    request = {"method": step.method, "content": step.content, "timeout": timeout, "extensions": extensions}
-    if step.node.address is None:
-        return {**request, "url": step.url}
-    url = httpx.URL(step.url)
-    # The node's certificate is for the name.
-    named = {
-        "headers": {"host": url.netloc.decode()},
-        "extensions": {**extensions, "sni_hostname": url.raw_host.decode()},
-    }
-    return {**request, **named, "url": url.copy_with(host=step.node.address)}
+def for_one_connection(tls: ssl.SSLContext) -> dict[str, Any]:
+    """Returns the arguments for a client of httpx."""
+    limits = httpx.Limits(max_connections=1, max_keepalive_connections=1)
+    # Without compression, the size of an answer is the size of what is received.
+    headers = {"accept-encoding": "identity", "content-type": "application/json"}
+    return {"verify": tls, "headers": headers, "limits": limits, "trust_env": False}
 
 
-def failure(step: Send, error: httpx.TransportError) -> Failure:
-    """Describes an error, and whether the request may have arrived."""
-    reason = str(error) or type(error).__name__
-    return Failure(f"{step.url}: {reason}", may_have_arrived=not isinstance(error, NEVER_SENT))
+class Exchange:
+    """One request, and its answer of bounded size within a bounded time. It notes whether the node is silent."""
 
-
-class Body:
-    """Collects an answer of bounded size within a bounded time."""
-
-    def __init__(self, step: Send) -> None:
+    def __init__(self, options: Options, step: Send) -> None:
+        self._options = options
         self._step = step
         self._deadline = time.monotonic() + step.timeout
         self._content = bytearray()
+
+    def begin(self, trace: Callable[[str, object], object] | None = None) -> dict[str, Any]:
+        """Returns the request as httpx takes it. Its timeouts bound the single operations, and `add` bounds the whole.
+
+        `trace` follows a request whose answer the node may keep back, because its turn must end before that.
+        """
+        step, url = self._step, httpx.URL(self._step.url)
+        headers = dict(step.headers)
+        extensions: dict[str, object] = {}
+        if self._options.token is not None:
+            headers["authorization"] = self._options.token.header()
+        if (seconds := step.announced_timeout) is not None:
+            headers["quorate-timeout"] = f"{max(int(seconds * 1000), 1)}ms"
+        if step.node.address is not None:
+            # The node's certificate is for the name.
+            headers["host"], extensions["sni_hostname"] = url.netloc.decode(), url.raw_host.decode()
+            url = url.copy_with(host=step.node.address)
+        if step.is_waiting:
+            extensions["trace"] = trace
+        else:
+            self._options.nodes.note_sent(step.node)
+        return {
+            "method": step.method,
+            "url": url,
+            "headers": headers,
+            "content": step.content,
+            "timeout": httpx.Timeout(step.timeout, connect=step.connect_timeout, pool=step.connect_timeout),
+            "extensions": extensions,
+        }
 
     def add(self, part: bytes) -> None:
         """Raises an error if the answer is too long or too slow."""
@@ -98,5 +87,26 @@ class Body:
 
     def reply(self, response: httpx.Response) -> Reply:
         """Returns the complete answer."""
+        self._options.nodes.note_heard(self._step.node)
         headers = {name.lower(): value for name, value in response.headers.items()}
         return Reply(self._step, response.status_code, headers, bytes(self._content))
+
+    def failure(self, error: httpx.TransportError) -> Failure:
+        """Describes an error, and whether the request may have arrived."""
+        is_timeout = isinstance(error, httpx.TimeoutException)
+        if not is_timeout:
+            self._options.nodes.note_heard(self._step.node)
+        if isinstance(error, httpx.ConnectError):
+            self._options.trust.expire()
+        reason = f"{self._step.url}: {str(error) or type(error).__name__}"
+        return Failure(reason, may_have_arrived=not isinstance(error, NEVER_SENT), is_timeout=is_timeout)
+
+    def run(self, connection: httpx.Client, trace: Callable[[str, object], object] | None = None) -> Reply | Failure:
+        """Does all of it in the calling thread."""
+        try:
+            with connection.stream(**self.begin(trace)) as response:
+                for part in response.iter_raw():
+                    self.add(part)
+            return self.reply(response)
+        except httpx.TransportError as error:
+            return self.failure(error)

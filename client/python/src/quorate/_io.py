@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
+from contextvars import Context
 from typing import Protocol
 
 from ._queues import Places
@@ -17,6 +18,9 @@ class Signal(Protocol):
     def set(self) -> None:
         """Ends all waits, and later ones too."""
 
+    def is_set(self) -> bool:
+        """Whether `set` was called."""
+
     async def wait(self, seconds: float) -> None:
         """Returns when the signal is set, or after this time."""
 
@@ -30,7 +34,7 @@ class Io(Protocol):
     async def send(self, step: Send, places: Places | None) -> Reply | Failure:
         """Sends one request. `places` is None if it belongs to no single call."""
 
-    def start(self, work: Work, on_end: Callable[[], None]) -> Callable[[], object]:
+    def start(self, work: Work, on_end: Callable[[], None], context: Context) -> Callable[[], object]:
         """Runs `work` where no caller's cancellation reaches it, and then `on_end`, however it has ended.
 
         Returns a function that cancels it if that is possible. Raises `RuntimeError` if it cannot be started.

@@ -10,7 +10,7 @@ import time
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._check import REPORT_EVERY, check_seconds, log, new_id
+from ._check import check_seconds, new_id
 from ._counts import whole
 from ._holding import Holding
 from ._nodes import ATTEMPTS_MIN, Nodes
@@ -31,6 +31,7 @@ from ._steps import (
     now,
     turn,
 )
+from ._warnings import WARN_EVERY, log
 from .answers import not_from_a_node, read
 from .errors import LockLost, NotAcquired, QuorateError, RequestRejected, Unavailable
 
@@ -113,7 +114,7 @@ class Lock(Holding):
                 if failures >= len(self._nodes.in_order()):
                     if time.monotonic() >= give_up:
                         raise Unavailable(f"lock {self.name} was not acquired: {outcome.reason}", code=attempts.code)
-                    if time.monotonic() - reported_at >= REPORT_EVERY:
+                    if time.monotonic() - reported_at >= WARN_EVERY:
                         reported_at = time.monotonic()
                         log.warning(
                             "lock %s is not acquired yet, because no node answers: %s; check the URLs and the nodes",

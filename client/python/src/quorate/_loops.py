@@ -35,6 +35,12 @@ class Loops:
             await Guard.watch(loop, transport)
         return transport
 
+    def is_in_use(self) -> bool:
+        """Whether any loop has a transport."""
+        transports = self._transports.get()
+        _forget_closed(transports)
+        return bool(transports)
+
     async def aclose(self) -> None:
         """Closes the transport of the running loop. A later call gets a new one."""
         transport = self._transports.get().pop(_running_loop(), None)

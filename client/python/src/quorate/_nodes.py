@@ -8,8 +8,7 @@ import socket
 import threading
 import time
 from collections.abc import Iterable
-from dataclasses import dataclass
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 import httpx
 
@@ -21,30 +20,31 @@ RESOLVE_EVERY = 5.0
 ADDRESSES_MAX = 256
 """Further addresses of a name are ignored."""
 PASS_OVER_SECONDS = 10.0
-"""How long the search for the leader leaves out a node that has failed. Each visit to it could cost a check."""
+"""How long calls prefer other nodes to one that has failed. Each visit to it could cost a check."""
+OVERDUE_SECONDS = 0.5
+"""How long a node may leave all requests without a response before new calls skip it."""
+HEALTHY = (0, 0.0)
+"""The rank of a node that is not overdue and has not failed recently."""
 FORK_DELAY_MAX = 1.0
 """Seconds for which a fork waits for a slow name server."""
 RESOLVER = "quorate-resolver"
 """The name of the threads that resolve."""
 
 
-@dataclass(frozen=True)
-class Node:
+class Node(NamedTuple):
     """Where to send a request."""
 
     url: str
     address: str | None = None
     """One of several addresses of the URL's host. Otherwise httpx resolves the host."""
+    moves: int = 0
+    """How often the host has changed its only address. Each time it is a new node, with new connections."""
 
 
-def resolve(url: str) -> list[Node]:
-    """Returns a node for each address of a URL's host. Raises `OSError` if it has none."""
+def resolve(url: str) -> dict[str, socket.AddressFamily]:
+    """Returns the addresses of a URL's host. Raises `OSError` if it has none."""
     found = socket.getaddrinfo(httpx.URL(url).raw_host.decode(), None, type=socket.SOCK_STREAM)
-    families = {str(address[0]): family for family, *_, address in found}
-    # With one address in each family, as for `localhost`, it is a single node.
-    if len(families) == len(set(families.values())):
-        return [Node(url)]
-    return [Node(url, address) for address in sorted(families)[:ADDRESSES_MAX]]
+    return {str(address[0]): family for family, *_, address in found}
 
 
 def wait_for_resolvers() -> None:
@@ -70,6 +70,9 @@ class Nodes:
         if not given:
             raise ValueError("urls: is empty; give the URL of at least one node")
         for url in given:
+            # This comes first, because the other messages show the URL.
+            if "@" in url:
+                raise ValueError("urls: a URL has a user or password; remove them, and authenticate with `token`")
             if "," in url:
                 raise ValueError(f"urls: {url!r} has several URLs; give them as a list")
             parsed = httpx.URL(url)
@@ -81,6 +84,12 @@ class Nodes:
         self._first = random.choice(self._nodes)
         self._prefer_leader = prefer_leader
         self._failed_at: dict[Node, float] = {}
+        self._silent_since: dict[Node, float] = {}
+        """When the oldest request since the node's last response was sent. Only a response or an error removes it."""
+        self._asking: dict[Node, object] = {}
+        """The nodes whose health a thread is asking for."""
+        self._resolved: dict[str, tuple[set[str], int]] = {}
+        """The addresses of each URL, and how often they have changed."""
         self._process = os.getpid()
         self._resolve_in_background()
 
@@ -98,51 +107,83 @@ class Nodes:
 
     def in_order(self) -> list[Node]:
         """Returns the nodes in the order in which to try them. Some occur twice if there are few."""
-        if time.monotonic() >= self._resolve_at and not self._resolver.is_alive():
-            self._resolve_in_background()
+        self.resolve_if_older_than(RESOLVE_EVERY)
         nodes, first = self._nodes, self._first
-        # The workers of a server would otherwise all ask the node that their parent chose.
-        if first not in nodes or self._process != os.getpid():
-            self._process = os.getpid()
+        if self._process != os.getpid():
+            # The requests and threads of the parent do not exist here.
+            self._process, self._silent_since, self._asking = os.getpid(), {}, {}
+            # The workers of a server would otherwise all ask the node that their parent chose.
+            first = self._first = random.choice(nodes)
+        elif first not in nodes:
             first = self._first = random.choice(nodes)
         start = nodes.index(first)
-        return [nodes[(start + i) % len(nodes)] for i in range(max(len(nodes), ATTEMPTS_MIN))]
+        order = nodes[start:] + nodes[:start]
+        if self._failed_at or self.overdue():
+            order.sort(key=self._rank)
+            self._first = order[0]
+        return order if len(order) >= ATTEMPTS_MIN else (order * ATTEMPTS_MIN)[:ATTEMPTS_MIN]
+
+    def at(self, turn: int) -> Node:
+        """Returns each node in turn, whatever is known about it."""
+        nodes = self._nodes
+        return nodes[turn % len(nodes)]
+
+    def overdue(self) -> list[Node]:
+        """Returns the nodes that have been silent for too long."""
+        before = time.monotonic() - OVERDUE_SECONDS
+        return [node for node, since in self._silent_since.copy().items() if since <= before and node in self._nodes]
+
+    def is_any_healthy(self) -> bool:
+        """Whether a node is neither overdue nor has failed recently."""
+        return any(self._rank(node) == HEALTHY for node in self._nodes)
+
+    def note_sent(self, node: Node) -> None:
+        """Notes a request that the node should answer without delay."""
+        self._silent_since.setdefault(node, time.monotonic())
+
+    def note_heard(self, node: Node) -> None:
+        """Notes any response, or a connection that was refused or reset. A timeout or cancellation is neither."""
+        self._silent_since.pop(node, None)
 
     def avoid(self, node: Node) -> None:
-        """Begins with the next node from now on, if this one was the first."""
-        # It is replaced, not changed, because other threads read it.
-        self._failed_at = {**self._recent_failures(), node: time.monotonic()}
-        if self._first == node:
-            self._first = next((other for other in self.in_order() if other != node), node)
+        """Notes that a node has failed, so that calls prefer the others."""
+        self._failed_at[node] = time.monotonic()
 
-    def note_role(self, node: Node, role: str | None) -> None:
-        """With `prefer_leader`, stays with a node that says that it leads, and leaves one that says that it follows."""
+    def note_answer(self, node: Node, role: str | None) -> None:
+        """Notes that a node works. With `prefer_leader`, stays with it if it leads, and leaves it if it follows."""
+        self._failed_at.pop(node, None)
         if self._prefer_leader and role == "leader":
             self._first = node
-        elif self._prefer_leader and role == "follower":
-            self._search_on(node)
+        elif self._prefer_leader and role == "follower" and self._first == node:
+            others = (other for other in self.in_order() if other != node and self._rank(other) == HEALTHY)
+            self._first = next(others, node)
 
-    def note_cancelled(self, node: Node) -> None:
-        """With `prefer_leader`, leaves a node whose answer a caller did not await.
+    def begin_asking(self, node: Node) -> bool:
+        """Returns whether the caller is the only one that asks for a node's health, until its `end_asking`."""
+        claim = object()
+        return self._asking.setdefault(node, claim) is claim
 
-        If all callers give up before their timeout, a silent leader never fails. One that works is soon found again.
-        """
-        if self._prefer_leader:
-            self._search_on(node)
+    def end_asking(self, node: Node) -> None:
+        """Lets another caller ask."""
+        self._asking.pop(node, None)
 
-    def _search_on(self, node: Node) -> None:
-        """Begins with the next node that may be the leader, if this one was the first."""
-        if self._first == node:
-            passed_over = {node, *self._recent_failures()}
-            self._first = next((other for other in self.in_order() if other not in passed_over), node)
-
-    def _recent_failures(self) -> dict[Node, float]:
+    def _rank(self, node: Node) -> tuple[int, float]:
+        """Healthy nodes come first, then those that failed longest ago, and then those that fell silent last."""
         now = time.monotonic()
-        return {node: at for node, at in self._failed_at.items() if now - at < PASS_OVER_SECONDS}
+        if (since := self._silent_since.get(node)) is not None and now - since >= OVERDUE_SECONDS:
+            return 2, -since
+        if (failed_at := self._failed_at.get(node)) is not None and now - failed_at < PASS_OVER_SECONDS:
+            return 1, failed_at
+        return HEALTHY
+
+    def resolve_if_older_than(self, seconds: float) -> None:
+        """Resolves the names again, in the background."""
+        if time.monotonic() - self._resolved_at >= seconds and not self._resolver.is_alive():
+            self._resolve_in_background()
 
     def _resolve_in_background(self) -> None:
         """A slow name server must delay neither a request nor an event loop."""
-        self._resolve_at = time.monotonic() + RESOLVE_EVERY
+        self._resolved_at = time.monotonic()
         self._resolver = threading.Thread(target=self._resolve, name=RESOLVER, daemon=True)
         try:
             self._resolver.start()
@@ -152,10 +193,24 @@ class Nodes:
 
     def _resolve(self) -> None:
         self._nodes = [node for url in self._urls for node in self._nodes_of(url)]
+        # The addresses of a name change, so entries must not stay forever.
+        for node in self._silent_since.copy().keys() - self._nodes:
+            self._silent_since.pop(node, None)
+        for node, failed_at in self._failed_at.copy().items():
+            if time.monotonic() - failed_at >= PASS_OVER_SECONDS:
+                self._failed_at.pop(node, None)
 
     def _nodes_of(self, url: str) -> list[Node]:
         try:
-            return resolve(url)
+            families = resolve(url)
         except (OSError, UnicodeError):
             # The nodes may work although the name server does not.
             return list(dict.fromkeys(node for node in self._nodes if node.url == url))
+        addresses = set(families)
+        before, moves = self._resolved.get(url, (addresses, 0))
+        moves += before != addresses
+        self._resolved[url] = addresses, moves
+        # With one address in each family, as for `localhost`, it is a single node.
+        if len(families) == len(set(families.values())):
+            return [Node(url, moves=moves)]
+        return [Node(url, address) for address in sorted(addresses)[:ADDRESSES_MAX]]

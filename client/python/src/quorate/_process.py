@@ -1,13 +1,24 @@
-"""What a fork must not share with its child, and what it must."""
+"""What a fork must not share with its child, what it must, and threads in the background."""
 
 from __future__ import annotations
 
+import contextvars
 import mmap
 import os
+import threading
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
 T = TypeVar("T")
+
+
+def start_thread(name: str, work: Callable[[], object], context: contextvars.Context | None = None) -> None:
+    """Starts a thread that does not keep the process alive. Raises `RuntimeError` if that is not possible.
+
+    By default its context is empty. Tracing libraries, and some builds of Python, would pass on that of the caller.
+    """
+    run = (contextvars.Context() if context is None else context).run
+    threading.Thread(target=run, args=[work], name=name, daemon=True).start()
 
 
 class PerProcess(Generic[T]):

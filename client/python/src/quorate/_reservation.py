@@ -6,12 +6,13 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
-from ._check import OnUnavailable, Undecided, check_seconds, log, new_id
+from ._check import OnUnavailable, check_seconds, decide_alone, new_id
 from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whole
 from ._holding import TTL_MIN, Holding
-from ._mistakes import warn_of_uncounted_units, warn_of_unused_costs, warn_of_unused_hits
+from ._mistakes import warn_of_uncounted_units, warn_of_unused_amounts, warn_of_unused_costs, warn_of_unused_hits
 from ._nodes import Nodes
 from ._steps import Pause, Purpose, Request, Steps, call, duration, insist, line_up, turn
+from ._warnings import Warnings, log
 from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled
 from .errors import Denied, QuorateError, RequestRejected, Unavailable
 
@@ -27,18 +28,18 @@ class Reservation(Holding):
     def __init__(
         self,
         nodes: Nodes,
-        undecided: Undecided,
+        warnings: Warnings,
         body: dict[str, Any],
         ttl: float,
         slots: int,
         wait: float,
-        choice: OnUnavailable | None,
+        choice: OnUnavailable,
         timeout: float,
     ) -> None:
         super().__init__(nodes, timeout, ttl)
         if body["hits"] < (0 if "costs" in body else 1):
             raise ValueError(f"hits: {body['hits']} cannot be reserved; use 1 or more")
-        self._undecided = undecided
+        self._warnings = warnings
         if not 0 <= check_seconds("wait", wait) <= 60:
             raise ValueError(f"wait: {wait} is outside the range; use 0 to 60 seconds")
         self._body = {**body, "id": new_id(), "ttl": duration(ttl), "slots": whole(slots)}
@@ -124,22 +125,24 @@ class Reservation(Holding):
             else:
                 raise ValueError(f"unit: {unit!r} cannot be settled; count at most {UNITS_MAX} units in one block")
 
-    def _begin(self) -> Steps[None]:
+    def _begin(self) -> Steps[Decision]:
+        request = Request("POST", "/v1/holds", self._body)
         try:
             wait = yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", self._wait)
-            decision = yield from self._reserve("ask", self._timeout, wait)
+            decision = yield from self._reserve(request, "ask", self._timeout, wait)
         except Unavailable as error:
-            decision = self._undecided.decide(error, self._choice, self._body["hits"])
+            decision = decide_alone(error, self._choice, self._body["hits"])
         self._decision = decision
         if not decision:
             raise Denied(decision)
+        return decision
 
-    def _reserve(self, purpose: Purpose, timeout: float, wait: float) -> Steps[Decision]:
+    def _reserve(self, request: Request, purpose: Purpose, timeout: float, wait: float) -> Steps[Decision]:
         left = yield from turn(purpose, timeout)
-        request = Request("POST", "/v1/holds", self._body)
         self._was_sent = True
         reply = yield from call(self._nodes, request, left, wait)
         decision, body = read_decision(reply, self._body["hits"])
+        warn_of_unused_amounts(self._warnings, decision, self._body["hits"])
         if decision:
             hold = body.get("hold")
             if not isinstance(hold, dict) or not isinstance(hold.get("id"), str):
@@ -167,7 +170,7 @@ class Reservation(Holding):
             except RequestRejected as error:
                 if self._is_over:
                     return
-                log.warning("a reservation was not renewed, so it has ended: %s", error)
+                self._warnings.warn("a reservation was not renewed, so it has ended: %s", error)
                 return
 
     def _end(self) -> Steps[None]:
@@ -177,9 +180,9 @@ class Reservation(Holding):
             return
         has_counted = self._used is not None or bool(self._costs)
         costs = self._costs if has_counted else dict.fromkeys(self._reserved_units, 0)
-        warn_of_uncounted_units(self._reserved_units.difference(costs))
+        warn_of_uncounted_units(self._warnings, self._reserved_units.difference(costs))
         if self.total > 0:
-            warn_of_unused_hits(self._decision)
+            warn_of_unused_hits(self._warnings, self._decision)
         # Nodes charge as reserved what a settlement does not name. Those before 0.4 refuse the field `costs`.
         used: dict[str, Any] = {"costs": costs} if costs else {}
         if self._used is not None or not costs:
@@ -194,9 +197,12 @@ class Reservation(Holding):
                 self._unused_costs = tuple(body.get("unusedCosts", ()))
             except (AttributeError, KeyError, TypeError, ValueError):
                 raise not_from_a_node(reply) from None
-            warn_of_unused_costs(self._unused_costs)
-        except QuorateError as error:
-            log.warning("a reservation of %d hits was not settled and stays charged: %s", self.granted, error)
+            warn_of_unused_costs(self._warnings, self._unused_costs)
+        except RequestRejected as error:
+            text = "a reservation of %d hits was not settled and stays charged, because a node refused: %s"
+            self._warnings.warn(text, self.granted, error)
+        except Unavailable as error:
+            self._warnings.warn("a reservation of %d hits was not settled and stays charged: %s", self.granted, error)
 
     def _abandon(self) -> Steps[None]:
         if not self._was_sent:
@@ -204,7 +210,9 @@ class Reservation(Holding):
         # The request has an id, so this finds the reservation that it made. This must not take long.
         self._timeout = min(self._timeout, 1.0)
         try:
-            self._decision = yield from self._reserve("end", self._timeout, wait=0.0)
+            self._decision = yield from self._reserve(
+                Request("POST", "/v1/holds", self._body), "end", self._timeout, wait=0.0
+            )
         except QuorateError:
             return
         # The work never began, so the hits go back too.

@@ -5,22 +5,31 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from ._calls import Call
 from ._combiner import Combiner
 from ._io import Io
+from ._patience import Patience
 from ._queues import Places, Queues
-from ._steps import Event, Line, Pause, Send, Steps, Turn
+from ._steps import Event, Failure, Line, Pause, Send, Steps, Turn
 
 T = TypeVar("T")
 
+RELEASED = Failure("no node has decided for several seconds; check the URLs and the nodes", may_have_arrived=False)
+
 
 async def take_steps(
-    steps: Steps[T], queues: Queues, combiner: Combiner | None, io: Io, pause: Callable[[float], Awaitable[None]]
+    steps: Steps[T],
+    call: Call | None,
+    queues: Queues,
+    combiner: Combiner | None,
+    io: Io,
+    pause: Callable[[float], Awaitable[None]],
 ) -> T:
-    """Takes all steps, and leaves the queues however they end.
+    """Takes all steps, and leaves the queues however they end. Renewals and releases have no `call`.
 
     It must await nothing but its arguments, because `SyncTransport` runs it without an event loop.
     """
-    places = Places(queues)
+    places, patience = Places(queues), Patience(io, call.released_by if call else None)
     event: Event = None
     try:
         while True:
@@ -29,26 +38,41 @@ async def take_steps(
             except StopIteration as end:
                 result: T = end.value
                 return result
-            if isinstance(step, Send):
-                if step.is_check and combiner is not None:
-                    event = await combiner.send(step, places, io)
-                else:
-                    event = await io.send(step, places)
-            elif isinstance(step, Pause):
-                event = None
+            event = None
+            if call and isinstance(step, Turn):
+                call.note_turn()
+            if isinstance(step, Pause):
                 places.end_turn()
                 await pause(step.seconds)
+            elif patience.is_over():
+                event = RELEASED
+                # A task that checks in a loop would otherwise never let the other tasks run.
+                await pause(0)
+            elif isinstance(step, Send):
+                try:
+                    event = await _send(step, places, combiner, patience)
+                finally:
+                    if call:
+                        call.note_attempt(event)
             else:
-                event = await _queue(step, places, io)
+                event = await _queue(step, places, patience)
     finally:
         places.leave()
         # Steps that were cancelled learn it now, and not when the garbage collector finds them.
         steps.close()
 
 
-async def _queue(step: Turn | Line, places: Places, io: Io) -> Event:
-    woken = io.signal()
+def _send(step: Send, places: Places, combiner: Combiner | None, patience: Patience) -> Awaitable[Event]:
+    if combiner is not None and step.is_check and not step.is_alone:
+        return combiner.send(step, places, patience)
+    return patience.send(step, places)
+
+
+async def _queue(step: Turn | Line, places: Places, patience: Patience) -> Event:
+    woken = patience.io.signal()
     ticket = places.join(step, woken.set)
     while seconds := ticket.sleep():
-        await woken.wait(seconds)
+        await patience.wait(woken, seconds)
+        if patience.is_over():
+            return RELEASED
     return ticket.outcome()

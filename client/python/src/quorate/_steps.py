@@ -7,6 +7,7 @@ answer. `_step_loop` takes the steps: with `_transport` in threads, and with `_a
 from __future__ import annotations
 
 import json
+import re
 import sys
 import time
 from collections.abc import Generator, Mapping
@@ -28,6 +29,12 @@ CHECK_BYTES_MAX = 1 << 20
 """More than any valid check has. A node may hang up on a body that is too long, which would pass for an outage."""
 OTHER_BYTES_MAX = 256 << 10
 """What a node accepts in the body of a report, a reservation or a lock."""
+NODE_TIMEOUT = 3.0
+"""Seconds after which a node answers a check, unless it is asked to answer earlier."""
+RETURN_SECONDS_MAX = 0.05
+"""How much of an attempt's time is left for the answer's way back."""
+UNDECIDED = re.compile(rb'"unavailable"\s*:\s*true')
+"""It cannot match inside a string, where quotes are escaped. So a body need not be parsed twice."""
 # With ASCII escapes, two lone surrogates in a row would become one valid character, and so another client's key.
 ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
@@ -44,7 +51,7 @@ def now() -> float:
 
 @dataclass(frozen=True)
 class Request:
-    """A request to any node."""
+    """A request to any node. Creating one that no node would accept raises `Unencodable`, also in an outage."""
 
     method: str
     path: str
@@ -54,6 +61,14 @@ class Request:
     """Whether it has the same effect when it arrives twice."""
     is_check: bool = False
     """Whether it may be combined with other checks."""
+    content: bytes = field(init=False)
+
+    def __post_init__(self) -> None:
+        content = encode(self.body)
+        bytes_max = CHECK_BYTES_MAX if self.is_check else OTHER_BYTES_MAX
+        if len(content) > bytes_max:
+            raise Unencodable(f"it has {len(content)} bytes; give at most {bytes_max}, and hash long keys")
+        object.__setattr__(self, "content", content)
 
     def with_wait(self, seconds: float) -> Request:
         """Lets the node keep its answer back. The request must have a body or a query."""
@@ -76,7 +91,16 @@ class Send:
     is_waiting: bool = False
     """Whether the node may keep the answer back, so that the connection is not available to others for long."""
     is_check: bool = False
+    is_alone: bool = False
+    """Whether this check needs a request of its own."""
+    headers: tuple[tuple[str, str], ...] = ()
     at: float = field(default_factory=now)
+
+    @property
+    def announced_timeout(self) -> float | None:
+        """Seconds within which the node is asked to answer, so that a policy can fail open while somebody listens."""
+        seconds = self.timeout - min(RETURN_SECONDS_MAX, self.timeout / 10)
+        return seconds if self.is_check and seconds < NODE_TIMEOUT else None
 
 
 @dataclass(frozen=True)
@@ -86,8 +110,9 @@ class Pause:
     seconds: float
 
 
-Purpose = Literal["ask", "renew", "end"]
-"""Each has its own queue, so that a crowd of checks delays no renewal and no release."""
+Purpose = Literal["ask", "resend", "renew", "end"]
+"""Each has its own queue, so that a crowd of checks delays no renewal and no release. Nodes without a quorum hand back
+the checks that fail closed, and `resend` keeps those from delaying the others."""
 
 
 @dataclass(frozen=True)
@@ -128,6 +153,23 @@ class Reply:
     """Their names are in lower case."""
     body: bytes
 
+    @property
+    def is_undecided(self) -> bool:
+        """Whether the node had no decision, and the policies failed open."""
+        return self.status == 200 and UNDECIDED.search(self.body) is not None
+
+    @property
+    def is_decision(self) -> bool:
+        """Whether the node has admitted or denied the request."""
+        return self.status in (200, 429) and not self.is_undecided
+
+    @property
+    def took_announced_time(self) -> bool:
+        """Whether the node may have answered only because it was asked to."""
+        seconds = self.send.announced_timeout
+        # The node was told whole milliseconds.
+        return seconds is not None and now() - self.send.at >= seconds - 0.001
+
     def error_code(self) -> str | None:
         """Returns the `code` in the body of an error, if it has one."""
         try:
@@ -145,6 +187,7 @@ class Failure:
     may_have_arrived: bool
     code: str | None = None
     """Of the error that the node responded with."""
+    is_timeout: bool = False
 
 
 UNCERTAIN_CODES = frozenset({"deadline_exceeded", "outcome_unknown", "internal"})
@@ -216,29 +259,46 @@ def encode(body: Mapping[str, Any] | None) -> bytes:
 
 
 def attempt(
-    nodes: Nodes, node: Node, request: Request, connect_timeout: float, timeout: float, is_waiting: bool = False
+    nodes: Nodes,
+    node: Node,
+    request: Request,
+    connect_timeout: float,
+    timeout: float,
+    is_waiting: bool = False,
+    is_alone: bool = False,
 ) -> Steps[Reply | Failure]:
-    """Sends a request to one node. An answer from which another node's may differ is a failure."""
-    url, content = node.url, encode(request.body)
-    bytes_max = CHECK_BYTES_MAX if request.is_check else OTHER_BYTES_MAX
-    if len(content) > bytes_max:
-        raise Unencodable(f"it has {len(content)} bytes; give at most {bytes_max}, and hash long keys")
-    try:
-        event = yield Send(
-            node, url + request.path, request.method, content, connect_timeout, timeout, is_waiting, request.is_check
-        )
-    except GeneratorExit:
-        nodes.note_cancelled(node)
-        raise
-    if isinstance(event, Reply):
-        if event.status not in NO_ANSWER:
-            nodes.note_role(node, event.headers.get(ROLE))
-            return event
+    """Sends a request to one node. An answer from which another node's may differ is a failure.
+
+    Raises `Unavailable` if a check that was handed back gets no turn.
+    """
+    url = node.url + request.path
+    send = Send(
+        node, url, request.method, request.content, connect_timeout, timeout, is_waiting, request.is_check, is_alone
+    )
+    event = yield send
+    if event is None:
+        event = yield from _resend(send)
+    if not isinstance(event, Reply):
+        nodes.avoid(node)
+        return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
+    if event.status in NO_ANSWER:
         nodes.avoid(node)
         text = event.body[:300].decode(errors="replace")
-        return Failure(f"{url}: status {event.status}: {text}", may_have_arrived=True, code=event.error_code())
-    nodes.avoid(node)
-    return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
+        return Failure(f"{node.url}: status {event.status}: {text}", may_have_arrived=True, code=event.error_code())
+    if event.is_undecided:
+        nodes.avoid(node)
+    else:
+        nodes.note_answer(node, event.headers.get(ROLE))
+    return event
+
+
+def _resend(send: Send) -> Steps[Event]:
+    """Sends a check alone that no combined request has charged."""
+    left = send.at + send.timeout - now()
+    if left <= 0:
+        return Failure(f"{send.url}: timed out before the check was sent", may_have_arrived=False, is_timeout=True)
+    left = yield from turn("resend", left)
+    return (yield replace(send, connect_timeout=min(send.connect_timeout, left), timeout=left, is_alone=True, at=now()))
 
 
 def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> Steps[Reply]:
@@ -250,6 +310,9 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
     order = nodes.in_order()
     reasons: dict[str, None] = {}
     attempts = Attempts()
+    undecided: Reply | None = None
+    # A combined request lasts as long as its most patient check, so it could outlast the next attempt too.
+    has_timed_out = False
     for i, node in enumerate(order):
         left = deadline - time.monotonic()
         if left <= 0:
@@ -260,17 +323,34 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
         # A node that does not answer leaves time for the others.
         share = max(left - wait_left, timeout / ATTEMPTS_MIN) / min(len(order) - i, ATTEMPTS_MIN)
         patience = min(share + wait_left, left) if request.is_repeatable else left
-        outcome = yield from attempt(nodes, node, sent, share, patience, is_waiting=wait > 0)
+        try:
+            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, is_alone=has_timed_out)
+        except Unavailable as error:
+            reasons[str(error)] = None
+            break
         if isinstance(outcome, Reply):
-            return outcome
+            if not _is_worth_repeating(nodes, request, outcome):
+                return outcome if undecided is None or outcome.is_decision else undecided
+            undecided = outcome
+            continue
         reasons[outcome.reason] = None
         attempts.add(outcome.may_have_arrived, outcome.code)
+        has_timed_out |= outcome.is_timeout
         if attempts.may_have_arrived and not request.is_repeatable:
             effect = "taken effect" if request.method == "DELETE" else "been charged"
             reason = f"{outcome.reason}. The request may have {effect}, so it was not repeated"
             raise Unavailable(reason, code=attempts.code)
+    if undecided is not None:
+        return undecided
     reason = "; ".join(reasons) or f"the timeout of {timeout} s is over"
     raise Unavailable(f"no node answered: {reason}", may_have_happened=attempts.may_have_arrived, code=attempts.code)
+
+
+def _is_worth_repeating(nodes: Nodes, request: Request, reply: Reply) -> bool:
+    """Whether the policies failed open, but another node, or the end of an election, may still bring a decision."""
+    if not (request.is_check and request.is_repeatable and reply.is_undecided):
+        return False
+    return nodes.is_any_healthy() or reply.took_announced_time
 
 
 def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "end") -> Steps[Reply]:

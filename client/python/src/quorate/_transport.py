@@ -5,15 +5,19 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Coroutine
+from contextvars import Context
 from typing import TypeVar
 
 import httpx
 
+from ._calls import Call
 from ._combiner import Combiner
 from ._connections import Connections
 from ._holding import Holding
-from ._http import REQUEST_SENT, Body, Options, arguments, failure
+from ._http import REQUEST_SENT, Exchange, Options, for_one_connection
 from ._io import Signal, Work
+from ._probes import ask_skipped_nodes
+from ._process import start_thread
 from ._queues import Places, Queues
 from ._step_loop import take_steps
 from ._steps import NO_ANSWER, Failure, Reply, Send, Steps
@@ -31,6 +35,10 @@ class ThreadSignal:
         """As `Signal.set`."""
         self._event.set()
 
+    def is_set(self) -> bool:
+        """As `Signal.is_set`."""
+        return self._event.is_set()
+
     async def wait(self, seconds: float) -> None:
         """As `Signal.wait`."""
         self._event.wait(seconds)
@@ -40,25 +48,26 @@ class SyncTransport:
     """What a `Client` has in one process: connections, queues, and what it holds. Threads may share it."""
 
     def __init__(self, options: Options, combine: bool) -> None:
-        self._connections = Connections(lambda: httpx.Client(**options.for_one_connection()))
+        self._options = options
+        self._connections = Connections(lambda tls: httpx.Client(**for_one_connection(tls)))
         self._queues = Queues()
         self._combiner = Combiner() if combine else None
         self.held: set[Holding] = set()
         """What `close` gives back."""
 
-    def run(self, steps: Steps[T], pause: Callable[[float], None] = time.sleep) -> T:
+    def run(self, steps: Steps[T], call: Call | None = None, pause: Callable[[float], None] = time.sleep) -> T:
         """Takes all steps in the calling thread."""
 
         async def block(seconds: float) -> None:
             pause(seconds)
 
-        return _complete(take_steps(steps, self._queues, self._combiner, self, block))
+        return _complete(take_steps(steps, call, self._queues, self._combiner, self, block))
 
     def signal(self) -> Signal:
         """As `Io.signal`."""
         return ThreadSignal()
 
-    def start(self, work: Work, on_end: Callable[[], None]) -> Callable[[], object]:
+    def start(self, work: Work, on_end: Callable[[], None], context: Context) -> Callable[[], object]:
         """As `Io.start`. A thread cannot be cancelled, so its request ends with its answer or its timeout."""
 
         def run() -> None:
@@ -67,7 +76,7 @@ class SyncTransport:
             finally:
                 on_end()
 
-        threading.Thread(target=run, name="quorate-checks", daemon=True).start()
+        start_thread("quorate-checks", run, context)
         return lambda: None
 
     async def send(self, step: Send, places: Places | None) -> Reply | Failure:
@@ -78,20 +87,15 @@ class SyncTransport:
                 places.note_progress()
                 places.end_turn()
 
-        connection, reply = self._connections.take(step.node), None
+        ask_skipped_nodes(self._options, step.node)
+        connection, outcome = self._connections.take(step.node, self._options.trust.context()), None
         try:
-            with connection.stream(**arguments(step, end_turn_when_sent)) as response:
-                body = Body(step)
-                for part in response.iter_raw():
-                    body.add(part)
-            reply = body.reply(response)
-            if places and reply.status not in NO_ANSWER:
+            outcome = Exchange(self._options, step).run(connection, end_turn_when_sent)
+            if places and isinstance(outcome, Reply) and outcome.status not in NO_ANSWER:
                 places.note_progress()
-            return reply
-        except httpx.TransportError as error:
-            return failure(step, error)
+            return outcome
         finally:
-            for surplus in self._connections.give_back(connection, is_intact=reply is not None):
+            for surplus in self._connections.give_back(connection, is_intact=isinstance(outcome, Reply)):
                 surplus.close()
 
     def close(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from ._check import log
+from ._warnings import Warnings
 from .answers import FORWARDED_HEADERS, Decision
 from .errors import RequestRejected
 
@@ -42,10 +42,11 @@ def of_decision(decision: Decision) -> Refusal | Headers:
     return Refusal(429, "The quota is used up", headers)
 
 
-def of_rejection(error: RequestRejected) -> Refusal:
+def of_rejection(error: RequestRejected, domain: str, warnings: Warnings) -> Refusal:
     """Returns the refusal if the request is to blame. Otherwise the service is set up wrongly, and it raises."""
     if error.status != 400:
         raise error
     # The values come from the request, which may have chosen one that is too long.
-    log.info("a request was refused because it cannot be counted: %s", error)
+    text = "a request in the domain %r got status 400, because it cannot be counted; check `count_by`: %s"
+    warnings.warn(text, domain, error)
     return Refusal(400, "The request cannot be counted", [])

@@ -10,7 +10,6 @@ from typing import Any
 
 from ._decision import Decision as Decision
 from ._decision import Limit as Limit
-from ._mistakes import warn_of_unrecorded_report, warn_of_unused_costs, warn_of_unused_hits
 from ._steps import Reply
 from .errors import RequestRejected, Unavailable
 
@@ -84,10 +83,6 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
         )
     except (KeyError, TypeError, ValueError):
         raise not_from_a_node(reply) from None
-    warn_of_unused_costs(decision.unused_costs)
-    # One hit is the default, and stands for the request itself.
-    if hits > 1:
-        warn_of_unused_hits(decision)
     return decision, body
 
 
@@ -95,14 +90,12 @@ def read_report(reply: Reply, hits: int) -> Decision:
     """Returns the decision about a report of these hits."""
     # No node denies a report, so a 429 is from a proxy.
     body = read(reply, 200)
-    decision = replace(
+    return replace(
         read_decision(reply, hits)[0],
         is_recorded=body.get("recorded") is not False,
         reason=body.get("reason"),
         is_repeated=body.get("repeated") is True,
     )
-    warn_of_unrecorded_report(decision)
-    return decision
 
 
 def read_settled(body: Mapping[str, Any]) -> Settled:

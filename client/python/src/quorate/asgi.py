@@ -10,6 +10,7 @@ from ._count_by import address as address
 from ._count_by import check_count_by
 from ._count_by import header as header
 from ._verdict import Headers, Refusal, of_decision, of_rejection
+from ._warnings import Warnings
 from .async_client import AsyncClient
 from .client import Client
 from .errors import RequestRejected
@@ -44,6 +45,7 @@ class RateLimitMiddleware:
         self._client = client
         self._count_by = count_by
         self._domain = domain
+        self._warnings = Warnings()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handles one connection as ASGI defines it."""
@@ -57,7 +59,7 @@ class RateLimitMiddleware:
         try:
             verdict = of_decision(await self._client.check(descriptors, domain=self._domain))
         except RequestRejected as error:
-            verdict = of_rejection(error)
+            verdict = of_rejection(error, self._domain, self._warnings)
         if isinstance(verdict, Refusal):
             await _respond(scope, receive, send, verdict)
             return

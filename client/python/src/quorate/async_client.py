@@ -5,14 +5,20 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
+import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextvars import Context
 from datetime import datetime
 from types import TracebackType
 from typing import TypeVar
 
+import anyio
+
 from ._account_calls import AccountCalls, Keys, period_query
-from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id, report
+from ._calls import SHUTDOWN_POLL, Call, Calls, Observer
+from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report
+from ._credentials import Token, TokenSource, Trust
 from ._holding import Holding
 from ._http import Options
 from ._lock import Lock
@@ -21,6 +27,7 @@ from ._nodes import Nodes
 from ._period_lists import AsyncPeriods, Page
 from ._reservation import Reservation
 from ._steps import Steps
+from ._warnings import Warnings
 from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
@@ -40,19 +47,23 @@ class AsyncClient:
         self,
         urls: str | Iterable[str],
         *,
-        token: str | None = None,
+        token: TokenSource | None = None,
         verify: bool | ssl.SSLContext = True,
         ca: str | os.PathLike[str] | None = None,
         timeout: float = 5.0,
         on_unavailable: OnUnavailable = "deny",
         combine: bool = True,
         prefer_leader: bool = False,
+        observer: Observer | None = None,
     ) -> None:
         self._nodes = Nodes(urls, prefer_leader)
-        self._undecided = Undecided(on_unavailable)
+        self._warnings = Warnings()
         self._timeout = check_seconds("timeout", timeout)
         self._accounts = AccountCalls(self._nodes, self._timeout)
-        self._loops = Loops(Options.of(self._nodes, token, verify, ca), combine)
+        trust = Trust(self._nodes.use_tls, verify, ca, self._warnings)
+        options = Options(self._nodes, None if token is None else Token(token, self._warnings), trust)
+        self._calls = Calls(options, self._timeout, on_unavailable, observer, self._warnings)
+        self._loops = Loops(options, combine)
 
     async def check(
         self,
@@ -71,7 +82,9 @@ class AsyncClient:
         if exactly_once and id is None:
             id = new_id()
         body = check_body(descriptors, hits, domain, partial, id, limit, costs)
-        return await self._run(check(self._nodes, self._undecided, body, on_unavailable, self._timeout))
+        choice = self._calls.choice if on_unavailable is None else on_unavailable
+        steps = check(self._nodes, self._warnings, body, choice, self._timeout)
+        return await self._run(steps, Call(self._calls, "check", domain, choice))
 
     def reserve(
         self,
@@ -89,8 +102,10 @@ class AsyncClient:
     ) -> AbstractAsyncContextManager[Reservation]:
         """As `Client.reserve`, for `async with`."""
         body = check_body(descriptors, hits, domain, partial, None, limit, costs)
+        choice = self._calls.choice if on_unavailable is None else on_unavailable
         return self._held(
-            lambda: Reservation(self._nodes, self._undecided, body, ttl, slots, wait, on_unavailable, self._timeout)
+            lambda: Reservation(self._nodes, self._warnings, body, ttl, slots, wait, choice, self._timeout),
+            lambda: Call(self._calls, "reserve", domain, choice),
         )
 
     def lock(
@@ -105,7 +120,10 @@ class AsyncClient:
         lock_delay: float = 0.0,
     ) -> AbstractAsyncContextManager[Lock]:
         """As `Client.lock`, for `async with`."""
-        return self._held(lambda: Lock(self._nodes, self._timeout, name, ttl, wait, permits, owner, domain, lock_delay))
+        return self._held(
+            lambda: Lock(self._nodes, self._timeout, name, ttl, wait, permits, owner, domain, lock_delay),
+            lambda: Call(self._calls),
+        )
 
     async def report(
         self,
@@ -119,7 +137,9 @@ class AsyncClient:
     ) -> Decision:
         """As `Client.report`."""
         body = check_body(descriptors, hits, domain, False, id, limit, costs)
-        return await self._run(report(self._nodes, body, self._timeout))
+        return await self._run(
+            report(self._nodes, self._warnings, body, self._timeout), Call(self._calls, "report", domain)
+        )
 
     async def account(self, policy: str, client: Keys) -> Account:
         """As `Client.account`."""
@@ -174,43 +194,60 @@ class AsyncClient:
             elif not follow:
                 return
 
-    async def _run(self, steps: Steps[T]) -> T:
-        transport = await self._loops.transport()
-        return await transport.run(steps)
+    async def _run(self, steps: Steps[T], call: Call | None = None) -> T:
+        with call or Call(self._calls) as call:
+            transport = await self._loops.transport()
+            return call.end(await transport.run(steps, call))
 
-    def _held(self, create: Callable[[], H]) -> AbstractAsyncContextManager[H]:
+    def _held(self, create: Callable[[], H], new_call: Callable[[], Call]) -> AbstractAsyncContextManager[H]:
         # Wrong arguments raise here. Each entry into the block creates its own: two with one id would be one holder.
         create()
-        return self._block(create)
+        return self._block(create, new_call)
 
     @asynccontextmanager
-    async def _block(self, create: Callable[[], H]) -> AsyncIterator[H]:
-        holding, transport = create(), await self._loops.transport()
-        try:
-            await transport.run(holding._begin())
-        except QuorateError:
-            raise
-        except BaseException as error:
-            if not holding._is_inherited:
-                giving_back = transport.finish(holding._abandon())
-                # `asyncio.run` waits for the tasks that it cancels, but not for those that they start.
-                if isinstance(error, asyncio.CancelledError):
-                    await asyncio.wait([giving_back])
-            raise
-        renewal = asyncio.create_task(transport.run_until_closed(holding._keep()), name="quorate-renewal")
-        transport.held.add(holding)
-        try:
-            yield holding
-        finally:
-            if not holding._is_inherited:
-                renewal.cancel()
-                transport.held.discard(holding)
-                # A web framework may cancel this task at every `await`, for example after its client has disconnected.
-                await asyncio.shield(transport.finish(holding._end()))
+    async def _block(self, create: Callable[[], H], new_call: Callable[[], Call]) -> AsyncIterator[H]:
+        with new_call() as call:
+            holding, transport = create(), await self._loops.transport()
+            try:
+                call.end(await transport.run(holding._begin(), call))
+            except QuorateError:
+                raise
+            except BaseException as error:
+                if not holding._is_inherited:
+                    giving_back = transport.finish(holding._abandon())
+                    # `asyncio.run` waits for the tasks that it cancels, but not for those that they start.
+                    if isinstance(error, asyncio.CancelledError):
+                        await asyncio.wait([giving_back])
+                raise
+            # In an empty context, renewals carry no trace of the caller.
+            renewal = Context().run(
+                asyncio.create_task, transport.run_until_closed(holding._keep()), name="quorate-renewal"
+            )
+            transport.held.add(holding)
+            try:
+                yield holding
+            finally:
+                if not holding._is_inherited:
+                    renewal.cancel()
+                    transport.held.discard(holding)
+                    # A web framework may cancel this task at every `await`, for example after a disconnect.
+                    await asyncio.shield(transport.finish(holding._end()))
 
     async def aclose(self) -> None:
         """Gives back what this loop has reserved or locked, and closes its connections. A later call opens one."""
         await self._loops.aclose()
+        if self._calls.is_shut_down or not self._loops.is_in_use():
+            self._calls.stop_probes()
+
+    async def shutdown(self, timeout: float | None = None) -> None:
+        """As `Client.shutdown`. It waits for the calls of all loops, and then closes as `aclose` does."""
+        deadline = time.monotonic() + (self._timeout if timeout is None else check_seconds("timeout", timeout))
+        self._calls.is_shut_down = True
+        try:
+            while self._calls.in_flight.get() and time.monotonic() < deadline:  # noqa: ASYNC110
+                await anyio.sleep(SHUTDOWN_POLL)
+        finally:
+            await self.aclose()
 
     async def __aenter__(self) -> AsyncClient:
         return self

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import ssl
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from datetime import datetime
@@ -12,16 +13,19 @@ from types import TracebackType
 from typing import TypeVar
 
 from ._account_calls import AccountCalls, Keys, period_query
-from ._check import Descriptors, OnUnavailable, Undecided, check, check_body, check_seconds, new_id, report
+from ._calls import SHUTDOWN_POLL, Call, Calls, Observer
+from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report
+from ._credentials import Token, TokenSource, Trust
 from ._holding import Holding
 from ._http import Options
 from ._lock import Lock
 from ._nodes import Nodes
 from ._period_lists import Page, Periods
-from ._process import PerProcess
+from ._process import PerProcess, start_thread
 from ._reservation import Reservation
 from ._steps import Steps
 from ._transport import SyncTransport
+from ._warnings import Warnings
 from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
@@ -40,7 +44,7 @@ def _keep(transport: SyncTransport, holding: Holding, stop: threading.Event) -> 
             raise _Stopped
 
     try:
-        transport.run(holding._keep(), pause)
+        transport.run(holding._keep(), pause=pause)
     except _Stopped:
         pass
     except RuntimeError:
@@ -55,34 +59,42 @@ class Client:
     Args:
         urls: the URLs of the nodes. Any of them answers, and if one fails, the next is asked. A host with several
             addresses stands for as many nodes.
-        token: the token that authenticates this client, if the nodes need one.
+        token: the token that authenticates this client, if the nodes need one. To replace it while the client runs,
+            give the `Path` of a file, which is read again every second, or a function, which is called now and for each
+            request, from any thread. If either fails later, the last valid token stays in use.
         verify: as in httpx: whether to check the certificates of nodes, or a context with your own rules.
-        ca: a file with the authority that signed the certificates of the nodes.
+        ca: a file with the authority that signed the certificates of the nodes. It is read again every second.
         timeout: seconds that a call may take, without the time that it waits for a lock, or behind other calls of
             this client that the nodes are answering.
         on_unavailable: what `check` and `reserve` do if no node decides: `deny`, `allow`, or `raise` `Unavailable`.
+            With `allow`, they do not wait once an outage is known.
         combine: send concurrent checks in one request. Each keeps its own answer, and a lone check waits for nothing.
         prefer_leader: send to the leader, which saves the round trip from a follower to it. Otherwise the client stays
             with a random node until that fails.
+        observer: is called with an `Observation` when a check, reservation or report has ended, in the caller's thread
+            or task. It must not block. Its errors are logged and change no decision.
     """
 
     def __init__(
         self,
         urls: str | Iterable[str],
         *,
-        token: str | None = None,
+        token: TokenSource | None = None,
         verify: bool | ssl.SSLContext = True,
         ca: str | os.PathLike[str] | None = None,
         timeout: float = 5.0,
         on_unavailable: OnUnavailable = "deny",
         combine: bool = True,
         prefer_leader: bool = False,
+        observer: Observer | None = None,
     ) -> None:
         self._nodes = Nodes(urls, prefer_leader)
-        self._undecided = Undecided(on_unavailable)
+        self._warnings = Warnings()
         self._timeout = check_seconds("timeout", timeout)
         self._accounts = AccountCalls(self._nodes, self._timeout)
-        options = Options.of(self._nodes, token, verify, ca)
+        trust = Trust(self._nodes.use_tls, verify, ca, self._warnings)
+        options = Options(self._nodes, None if token is None else Token(token, self._warnings), trust)
+        self._calls = Calls(options, self._timeout, on_unavailable, observer, self._warnings)
         self._transport = PerProcess(lambda: SyncTransport(options, combine))
 
     def check(
@@ -116,7 +128,9 @@ class Client:
         if exactly_once and id is None:
             id = new_id()
         body = check_body(descriptors, hits, domain, partial, id, limit, costs)
-        return self._run(check(self._nodes, self._undecided, body, on_unavailable, self._timeout))
+        choice = self._calls.choice if on_unavailable is None else on_unavailable
+        steps = check(self._nodes, self._warnings, body, choice, self._timeout)
+        return self._run(steps, Call(self._calls, "check", domain, choice))
 
     def reserve(
         self,
@@ -150,8 +164,10 @@ class Client:
             on_unavailable: replaces the choice of the client. With `allow`, the work is not counted.
         """
         body = check_body(descriptors, hits, domain, partial, None, limit, costs)
+        choice = self._calls.choice if on_unavailable is None else on_unavailable
         return self._held(
-            lambda: Reservation(self._nodes, self._undecided, body, ttl, slots, wait, on_unavailable, self._timeout)
+            lambda: Reservation(self._nodes, self._warnings, body, ttl, slots, wait, choice, self._timeout),
+            lambda: Call(self._calls, "reserve", domain, choice),
         )
 
     def lock(
@@ -179,7 +195,10 @@ class Client:
             domain: locks of different domains are different.
             lock_delay: seconds for which nobody gets the lock after this process vanishes.
         """
-        return self._held(lambda: Lock(self._nodes, self._timeout, name, ttl, wait, permits, owner, domain, lock_delay))
+        return self._held(
+            lambda: Lock(self._nodes, self._timeout, name, ttl, wait, permits, owner, domain, lock_delay),
+            lambda: Call(self._calls),
+        )
 
     def report(
         self,
@@ -206,7 +225,7 @@ class Client:
             limit: as for `check`.
         """
         body = check_body(descriptors, hits, domain, False, id, limit, costs)
-        return self._run(report(self._nodes, body, self._timeout))
+        return self._run(report(self._nodes, self._warnings, body, self._timeout), Call(self._calls, "report", domain))
 
     def account(self, policy: str, client: Keys) -> Account:
         """Reads the account of one client.
@@ -301,39 +320,58 @@ class Client:
             elif not follow:
                 return
 
-    def _run(self, steps: Steps[T]) -> T:
-        return self._transport.get().run(steps)
+    def _run(self, steps: Steps[T], call: Call | None = None) -> T:
+        with call or Call(self._calls) as call:
+            return call.end(self._transport.get().run(steps, call))
 
-    def _held(self, create: Callable[[], H]) -> AbstractContextManager[H]:
+    def _held(self, create: Callable[[], H], new_call: Callable[[], Call]) -> AbstractContextManager[H]:
         # Wrong arguments raise here. Each entry into the block creates its own: two with one id would be one holder.
         create()
-        return self._block(create)
+        return self._block(create, new_call)
 
     @contextmanager
-    def _block(self, create: Callable[[], H]) -> Iterator[H]:
-        holding, transport, stop = create(), self._transport.get(), threading.Event()
-        try:
-            transport.run(holding._begin())
-            threading.Thread(target=_keep, args=(transport, holding, stop), name="quorate-renewal", daemon=True).start()
-        except QuorateError:
-            raise
-        except BaseException:
-            transport.run(holding._abandon())
-            raise
-        transport.held.add(holding)
-        try:
-            yield holding
-        finally:
-            if not holding._is_inherited:
-                stop.set()
-                transport.held.discard(holding)
-                transport.run(holding._end())
+    def _block(self, create: Callable[[], H], new_call: Callable[[], Call]) -> Iterator[H]:
+        with new_call() as call:
+            holding, transport, stop = create(), self._transport.get(), threading.Event()
+            try:
+                call.end(transport.run(holding._begin(), call))
+                start_thread("quorate-renewal", lambda: _keep(transport, holding, stop))
+            except QuorateError:
+                raise
+            except BaseException:
+                transport.run(holding._abandon())
+                raise
+            transport.held.add(holding)
+            try:
+                yield holding
+            finally:
+                if not holding._is_inherited:
+                    stop.set()
+                    transport.held.discard(holding)
+                    transport.run(holding._end())
 
     def close(self) -> None:
         """Gives back what this process has reserved or locked, and closes its connections. A later call opens one."""
+        self._calls.stop_probes()
         transport = self._transport.take()
         if transport is not None:
             transport.close()
+
+    def shutdown(self, timeout: float | None = None) -> None:
+        """Waits for the calls in flight and for open `with` blocks, and closes the client for good.
+
+        Calls that begin meanwhile or later raise `ClientClosed`.
+
+        Args:
+            timeout: seconds after which it closes the client anyway, as `close` does. By default the client's timeout.
+        """
+        deadline = time.monotonic() + (self._timeout if timeout is None else check_seconds("timeout", timeout))
+        self._calls.is_shut_down = True
+        try:
+            while self._calls.in_flight.get() and time.monotonic() < deadline:
+                time.sleep(SHUTDOWN_POLL)
+        finally:
+            self.close()
 
     def __enter__(self) -> Client:
         return self

@@ -35,6 +35,10 @@ class Unavailable(QuorateError):
         """False if no node has received the request, so that it is safe to send it again."""
 
 
+class ClientClosed(QuorateError, RuntimeError):
+    """The client was closed during the call, or shut down before it. `on_unavailable` does not apply."""
+
+
 class RequestRejected(QuorateError):
     """A node rejected the request, and so would every other node."""
 

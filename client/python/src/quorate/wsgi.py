@@ -9,6 +9,7 @@ from typing import Any
 from ._check import Descriptors
 from ._count_by import address, check_count_by
 from ._verdict import Headers, Refusal, of_decision, of_rejection
+from ._warnings import Warnings
 from .async_client import AsyncClient
 from .client import Client
 from .errors import RequestRejected
@@ -44,6 +45,7 @@ class WSGIRateLimitMiddleware:
         self._client = client
         self._count_by = count_by
         self._domain = domain
+        self._warnings = Warnings()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Handles one request as WSGI defines it."""
@@ -53,7 +55,7 @@ class WSGIRateLimitMiddleware:
         try:
             verdict = of_decision(self._client.check(descriptors, domain=self._domain))
         except RequestRejected as error:
-            verdict = of_rejection(error)
+            verdict = of_rejection(error, self._domain, self._warnings)
         if isinstance(verdict, Refusal):
             start_response(f"{verdict.status} {HTTPStatus(verdict.status).phrase}", verdict.headers)
             return [] if environ["REQUEST_METHOD"] == "HEAD" else [verdict.body]

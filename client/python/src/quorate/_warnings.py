@@ -1,0 +1,25 @@
+"""Warnings about trouble that repeats with each request."""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+
+log = logging.getLogger("quorate")
+WARN_EVERY = 60.0
+"""Seconds between two warnings of one kind."""
+
+
+class Warnings:
+    """Logs each kind of warning at most once a minute, so that no kind hides another. Threads may share it."""
+
+    def __init__(self) -> None:
+        self._warned_at: dict[str, float] = {}
+
+    def warn(self, text: str, *values: object, exc_info: bool = False) -> None:
+        """Logs as `logging.warning` does. The text is the kind, so it must be a constant."""
+        now = time.monotonic()
+        if now - self._warned_at.get(text, -math.inf) >= WARN_EVERY:
+            self._warned_at[text] = now
+            log.warning(text, *values, exc_info=exc_info, stacklevel=2)

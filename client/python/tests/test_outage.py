@@ -1,0 +1,190 @@
+"""Failing open without a wait, with threads, event loops and forks. The shared cases have real outages."""
+
+from __future__ import annotations
+
+import asyncio
+import multiprocessing
+import sys
+import threading
+from collections.abc import Iterator
+
+import pytest
+
+from quorate import AsyncClient, Client, RequestRejected, Unavailable, _outage
+from quorate._outage import Outage
+
+from .either_client import Connect, EitherClient
+from .gate import ADMITTED, DENIED, FAILED_OPEN, Gate
+from .waiting import PATIENCE, eventually
+
+NOT_SENT = "the request was not sent: no node has decided"
+
+
+@pytest.fixture
+def gate(monkeypatch: pytest.MonkeyPatch) -> Iterator[Gate]:
+    """An outage at this gate is known after 0.2 s, whatever the timeout is. Its probes wait for the test."""
+    monkeypatch.setattr(_outage, "KNOWN_AFTER_MIN", 0.2)
+    monkeypatch.setattr(_outage, "KNOWN_BEFORE_TIMEOUT", 10 * PATIENCE)
+    monkeypatch.setattr(_outage, "PROBE_EVERY", 0.01)
+    monkeypatch.setattr(_outage, "PROBES_MAX", 1)
+    monkeypatch.setattr(_outage, "LATE_MAX", PATIENCE)
+    monkeypatch.setattr("quorate._probes.PROBE_TIMEOUT", PATIENCE)
+    # Only the answers of a test raise a suspicion, however slow the machine is.
+    monkeypatch.setattr("quorate._nodes.OVERDUE_SECONDS", PATIENCE)
+    with Gate("") as gate:
+        yield gate
+
+
+def outage_of(client: Client | AsyncClient) -> Outage:
+    return client._calls.outage.get()
+
+
+def is_known(client: Client | AsyncClient) -> bool:
+    return outage_of(client).seconds_until_known() == 0
+
+
+def fail(caller: EitherClient, gate: Gate, status: int = 503, body: object = None) -> None:
+    check = caller.check("first")
+    gate.next().answer(status, body)
+    assert check.result().is_unavailable
+
+
+def in_outage(connect: Connect, gate: Gate) -> EitherClient:
+    caller = connect(gate.url, on_unavailable="allow")
+    fail(caller, gate)
+    eventually(lambda: is_known(caller.client))
+    return caller
+
+
+def test_known_outage_admits_without_a_request_until_a_probe_succeeds(
+    connect: Connect, gate: Gate, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("INFO", logger="quorate")
+    caller = in_outage(connect, gate)
+    decision = caller.check("a").result()
+    assert (decision.admitted, decision.is_unavailable, NOT_SENT in decision.error) == (True, True, True)
+    with caller.reserve("a", 5) as budget:
+        assert (budget.granted, NOT_SENT in budget.decision.error) == (5, True)
+    with pytest.raises(RequestRejected):
+        caller.check("\ud83d").result()
+
+    for status, body in [(503, {}), (408, {}), (200, FAILED_OPEN)]:
+        gate.probes.get(timeout=PATIENCE).answer(status, body)
+    probe = gate.probes.get(timeout=PATIENCE)
+    assert (probe.body["domain"], probe.body["hits"], is_known(caller.client)) == ("test", 0, True)
+    probe.answer(200, ADMITTED)
+    eventually(lambda: "respond again" in caplog.text)
+    check = caller.check("a")
+    gate.next().answer(429, DENIED)
+    assert not check.result()
+    assert caplog.text.count("are admitted immediately") == 1
+
+
+@pytest.mark.parametrize(("status", "body"), [(401, {}), (503, {"code": "disk_full"})])
+def test_probe_that_a_working_cluster_refuses_ends_the_outage(
+    connect: Connect, gate: Gate, status: int, body: object
+) -> None:
+    caller = in_outage(connect, gate)
+    gate.probes.get(timeout=PATIENCE).answer(status, body)
+    eventually(lambda: not is_known(caller.client))
+
+
+def test_calls_that_do_not_fail_open_are_sent_and_their_decision_ends_it(connect: Connect, gate: Gate) -> None:
+    caller = in_outage(connect, gate)
+    check = caller.check("a", on_unavailable="raise")
+    gate.next().answer(503, {})
+    assert isinstance(check.exception(), Unavailable)
+    report = caller.start("report", "a", hits=1)
+    gate.next().answer(200, ADMITTED)
+    assert (report.result().is_unavailable, is_known(caller.client)) == (False, False)
+
+
+@pytest.mark.parametrize(
+    ("choice", "status", "body", "is_suspected"),
+    [
+        ("allow", 200, FAILED_OPEN, True),
+        ("allow", 503, {"code": "counters_full"}, False),
+        ("deny", 503, {}, False),
+    ],
+)
+def test_only_a_missing_decision_for_allow_starts_probes(
+    connect: Connect, gate: Gate, choice: str, status: int, body: object, is_suspected: bool
+) -> None:
+    caller = connect(gate.url, on_unavailable=choice)
+    fail(caller, gate, status, body)
+    assert (outage_of(caller.client)._since is not None) == is_suspected
+
+
+def test_calls_that_wait_are_released_when_it_becomes_known(
+    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._queues.TURNS_MAX", 2)
+    monkeypatch.setattr("quorate._combiner.STALLED_SECONDS", PATIENCE)
+    caller = connect(gate.url, on_unavailable="allow", timeout=2 * PATIENCE)
+    outage = outage_of(caller.client)
+    is_due = threading.Event()
+    monkeypatch.setattr(outage, "seconds_until_known", lambda: 0 if is_due.is_set() else 0.01)
+    fail(caller, gate)
+    eventually(outage.is_looming)
+    lone, _ = caller.check("lone"), gate.next()
+    combined, _ = caller.check("combined"), gate.next()
+    queued = caller.check("queued")
+    is_due.set()
+    assert all("may have been charged" in check.result(PATIENCE / 2).error for check in (lone, combined))
+    assert NOT_SENT in queued.result(PATIENCE / 2).error
+
+
+def test_paused_process_starts_its_suspicion_again(connect: Connect, gate: Gate) -> None:
+    outage = outage_of(in_outage(connect, gate).client)
+    # Holding the mutex stops the timer, as a pause does.
+    with outage._mutex:
+        before = outage._since
+        outage._probe_at -= 2 * PATIENCE
+        assert outage.seconds_until_known() > 0
+    eventually(lambda: outage._since not in (before, None))
+
+
+@pytest.mark.parametrize("end", ["close", "idle"])
+def test_probes_stop(connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch, end: str) -> None:
+    caller = in_outage(connect, gate)
+    outage = outage_of(caller.client)
+    if end == "idle":
+        monkeypatch.setattr(_outage, "IDLE_MAX", 0)
+    else:
+        caller.start("close" if isinstance(caller.client, Client) else "aclose").result()
+    eventually(lambda: not outage._has_timer)
+    assert not is_known(caller.client)
+
+
+def test_outage_outlasts_loops_whose_callers_cancel(gate: Gate) -> None:
+    client = AsyncClient(gate.url, timeout=PATIENCE, on_unavailable="allow")
+
+    async def give_up() -> None:
+        check = asyncio.create_task(client.check("a"))
+        await asyncio.to_thread(gate.next)
+        check.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await check
+
+    async def check_next_to_another_task() -> None:
+        has_run = asyncio.Event()
+        asyncio.get_running_loop().call_soon(has_run.set)
+        assert NOT_SENT in (await client.check("a")).error
+        assert has_run.is_set(), "a loop of checks must not starve other tasks"
+
+    asyncio.run(give_up())
+    eventually(lambda: is_known(client))
+    asyncio.run(check_next_to_another_task())
+    asyncio.run(client.aclose())
+
+
+@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
+@pytest.mark.parametrize("connect", ["threads"], indirect=True)
+def test_child_of_a_fork_asks_the_nodes_itself(connect: Connect, gate: Gate) -> None:
+    client = in_outage(connect, gate).client
+    gate.probes.get(timeout=PATIENCE)
+    child = multiprocessing.get_context("fork").Process(target=lambda: sys.exit(client.check("child").admitted))
+    child.start()
+    gate.next().answer(429, DENIED)
+    child.join()
+    assert child.exitcode == 0
