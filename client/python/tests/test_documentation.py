@@ -92,6 +92,8 @@ async def disconnect(app: Any, path: str, query: bytes, pieces: int) -> None:
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("QUORATE_TOKEN", "3b1f\n")
+    (tmp_path / "secrets").mkdir()
+    (tmp_path / "secrets/token").write_text("3b1f\n")
     if not settings.configured:
         settings.configure(ROOT_URLCONF=type("Urls", (), {"urlpatterns": []}), ALLOWED_HOSTS=["localhost"])
     # The guide replaces it.

@@ -60,10 +60,10 @@ class Client:
         urls: the URLs of the nodes. Any of them answers, and if one fails, the next is asked. A host with several
             addresses stands for as many nodes.
         token: the token that authenticates this client, if the nodes need one. To replace it while the client runs,
-            give the `Path` of a file, which is read again every second, or a function, which is called now and for each
-            request, from any thread. If either fails later, the last valid token stays in use.
+            give the `Path` of a file, which is read at most once a second, or a function, which is called now and for
+            each request, from any thread. If either fails later, the last valid token stays in use.
         verify: as in httpx: whether to check the certificates of nodes, or a context with your own rules.
-        ca: a file with the authority that signed the certificates of the nodes. It is read again every second.
+        ca: a file with the authority that signed the certificates of the nodes. It is read again like that of a token.
         timeout: seconds that a call may take, without the time that it waits for a lock, or behind other calls of
             this client that the nodes are answering.
         on_unavailable: what `check` and `reserve` do if no node decides: `deny`, `allow`, or `raise` `Unavailable`.
