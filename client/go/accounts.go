@@ -1,11 +1,7 @@
 package quorate
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"iter"
-	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -34,36 +30,28 @@ type periodBody struct {
 }
 
 func (b periodBody) period() Period {
-	b.Period.PlanLimit = *cmp.Or(b.PlanLimit, &b.Limit)
-	return b.Period
+	period := b.Period
+	period.PlanLimit = b.Limit
+	if b.PlanLimit != nil {
+		period.PlanLimit = *b.PlanLimit
+	}
+	return period
 }
 
 // Remaining returns what is left, which is never negative.
 func (p Period) Remaining() int64 { return max(p.Limit+p.Granted-p.Used-p.Reserved, 0) }
 
-// An Event says that a customer has reached a threshold of its account.
-type Event struct {
-	ID        string // the same each time the event is read
-	Time      time.Time
-	Policy    string // as namespace/name
-	Threshold int    // a percentage
-	Period           // at that time
-	Denied    bool   // a denial caused it; Threshold is then 100, even if less is used
-}
-
-// An EventBatch has events, the oldest first, and the cursor to save once they are handled.
-type EventBatch struct {
-	Events []Event
-	Cursor string
-}
-
 // Account returns a customer's open periods under a policy, given as namespace/name, or none if it
 // was never charged. A Retired period is included only if no current limit has its name. It needs
 // the admin port, or a data port that requires tokens.
 func (c *Client) Account(ctx context.Context, policy string, customer Descriptor) ([]Period, error) {
-	namespace, name, _ := strings.Cut(policy, "/")
-	if namespace == "" || name == "" || strings.Contains(name, "/") {
-		return nil, invalid("policy: %q is not valid; use namespace/name, such as default/plan", policy)
+	if err := c.begin(); err != nil {
+		return nil, err
+	}
+	defer c.end()
+	path, err := accountsPath(policy)
+	if err != nil {
+		return nil, err
 	}
 	query := url.Values{}
 	for key, value := range customer {
@@ -73,8 +61,7 @@ func (c *Client) Account(ctx context.Context, policy string, customer Descriptor
 		Periods     []periodBody
 		Adjustments []struct{} // nil unless the keys name one customer
 	}
-	path := "/v1/accounts/" + url.PathEscape(namespace) + "/" + url.PathEscape(name) + "?" + query.Encode()
-	if err := c.fetch(ctx, call{path: path}, &page); err != nil {
+	if err := c.fetch(ctx, call{path: path + "?" + query.Encode()}, &page); err != nil {
 		return nil, err
 	}
 	if page.Adjustments == nil {
@@ -87,65 +74,19 @@ func (c *Client) Account(ctx context.Context, policy string, customer Descriptor
 	periods := make([]Period, 0, len(page.Periods))
 	for _, body := range page.Periods {
 		// The first page has all periods of this customer. Retired ones with further keys belong to others.
-		if len(body.Client) <= len(customer) && !(body.Retired && isCurrent[body.Name]) {
+		isOwn := len(body.Client) <= len(customer)
+		isReplaced := body.Retired && isCurrent[body.Name]
+		if isOwn && !isReplaced {
 			periods = append(periods, body.period())
 		}
 	}
 	return periods, nil
 }
 
-// Events follows the events of a namespace after a cursor, or from the oldest for "". An empty batch
-// means that there are no more for now. The sequence ends with the first error, such as a
-// [*MissedEventsError] or the end of ctx. It needs the same port as [Client.Account].
-func (c *Client) Events(ctx context.Context, namespace, after string) iter.Seq2[EventBatch, error] {
-	return func(yield func(EventBatch, error) bool) {
-		for cursor, wait := after, time.Duration(0); ; {
-			batch, err := c.readEvents(ctx, namespace, cursor, wait)
-			if !yield(batch, err) || err != nil {
-				return
-			}
-			if cursor, wait = batch.Cursor, 0; len(batch.Events) == 0 {
-				wait = 30 * time.Second
-			}
-		}
+func accountsPath(policy string) (string, error) {
+	namespace, name, _ := strings.Cut(policy, "/")
+	if namespace == "" || name == "" || strings.Contains(name, "/") {
+		return "", invalid("policy: %q is not valid; use namespace/name, such as default/plan", policy)
 	}
-}
-
-func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait time.Duration) (EventBatch, error) {
-	if namespace == "" || strings.Contains(namespace, "/") {
-		return EventBatch{}, invalid("namespace: %q is not valid; use a name without a slash", namespace)
-	}
-	var page struct {
-		Next   string
-		Events []struct {
-			ID, Type string
-			Time     time.Time
-			Data     json.RawMessage
-		}
-	}
-	path := "/v1/events/" + url.PathEscape(namespace) + "?after=" + url.QueryEscape(cursor)
-	withWait := func(left time.Duration) (string, []byte) { return path + "&wait=" + duration(left), nil }
-	err := c.fetch(ctx, call{wait: wait, withWait: withWait}, &page)
-	if refused := asRefused(err); refused != nil && refused.Status == http.StatusGone {
-		return EventBatch{}, c.withCode(&MissedEventsError{page.Next}, ErrorCode(err))
-	}
-	batch := EventBatch{Cursor: page.Next}
-	for _, e := range page.Events {
-		if e.Type != "dev.quorate.threshold.reached" {
-			continue // Types that newer nodes add must not stop the reader.
-		}
-		var data struct {
-			periodBody
-			Policy    string
-			Threshold int
-			Denied    bool
-		}
-		if json.Unmarshal(e.Data, &data) != nil {
-			return EventBatch{}, &UnavailableError{Err: errUnreadable}
-		}
-		batch.Events = append(batch.Events, Event{
-			ID: e.ID, Time: e.Time, Policy: data.Policy, Threshold: data.Threshold, Period: data.period(), Denied: data.Denied,
-		})
-	}
-	return batch, err
+	return "/v1/accounts/" + url.PathEscape(namespace) + "/" + url.PathEscape(name), nil
 }

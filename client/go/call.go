@@ -1,221 +1,221 @@
 package quorate
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"net/http/httptrace"
-	"net/url"
-	"strings"
+	"slices"
 	"time"
 )
 
 const (
-	pauseMin       = 10 * time.Millisecond // after all nodes have failed; it doubles each time
-	pauseMax       = 500 * time.Millisecond
-	patienceMin    = 100 * time.Millisecond // for a node's answer, before the next node is asked
-	answerBytesMax = 16 << 20
-	checkBytesMax  = 1 << 20   // more than a valid check has. A node may hang up on a body that is too long
-	otherBytesMax  = 255 << 10 // of a report or reservation, with room for the last fields
+	pauseMin = 10 * time.Millisecond // after all nodes have failed; it doubles each time
+	pauseMax = 500 * time.Millisecond
 )
-
-// Each lane has its own connections to a node, so that its calls never queue behind those of others.
-const (
-	mainLane   = iota
-	upkeepLane // renewals and settlements
-	waitLane   // calls that a node may keep waiting; each has a connection
-)
-
-var connectionsMax = [...]int{mainLane: 128, upkeepLane: 128, waitLane: 0}
 
 // A call is a request that any node can answer.
 type call struct {
+	operation  Operation // empty unless a caller waits for its decision
+	domain     string    // only with an operation
 	path       string
 	body       []byte // nil for a GET
 	repeatable bool   // it takes effect once, however often it arrives
-	lane       int
+	lane       lane
 	timeout    time.Duration // applies if it is not 0, and shorter than Config.Timeout
 	wait       time.Duration // how long a node may wait before it answers
 	// withWait, if set, makes path and body for the wait that is left, so that no node waits too long.
-	withWait func(time.Duration) (string, []byte)
+	withWait func(time.Duration) (path string, body []byte)
+}
+
+func (c *call) canFailOpen() bool {
+	return c.operation == OperationCheck || c.operation == OperationReserve
+}
+
+// attempts is a call in progress, with what its attempts have shown so far.
+type attempts struct {
+	client   *Client
+	call     call
+	schedule schedule
+
+	cause           error   // of the most telling failure
+	code            string  // holds for all attempts that may have arrived
+	mayHaveHappened bool    // an attempt may have taken effect
+	failedNodes     []*node // those that have failed by themselves, not by a timeout
+	hasTimedOut     bool    // an attempt has used up its time
+
+	failedOpen        *answer // the latest answer in which the policies have failed open
+	hasFailedOpenLate bool    // it came at the announced time, so a new leader may be about to decide
 }
 
 // do sends a call until a node answers. Its errors are [*UnavailableError]s.
 func (c *Client) do(ctx context.Context, call call) (*answer, error) {
-	now := time.Now()
-	waitEnd := now.Add(call.wait)
-	end := waitEnd.Add(min(cmp.Or(call.timeout, timeoutMax), c.config.Timeout))
-	if deadline, ok := ctx.Deadline(); ok && deadline.Before(end) {
-		end = deadline
-	}
-	last, code, mayHaveHappened, pause := errNotSent, "", false, pauseMin
-	for attempts := 1; ctx.Err() == nil && now.Before(end); attempts, now = attempts+1, time.Now() {
-		if call.withWait != nil {
-			call.wait = max(waitEnd.Sub(now), 0)
-			call.path, call.body = call.withWait(call.wait)
+	t := attempts{client: c, call: call, schedule: newSchedule(ctx, &call, c.config.Timeout), cause: errNotSent}
+	now, pause := t.schedule.start, pauseMin
+	for count := 1; ctx.Err() == nil && now.Before(t.schedule.end); count++ {
+		choice := c.nodes.choose(now)
+		if choice.foundOverdue && call.canFailOpen() {
+			c.outage.suspect(call.domain)
 		}
-		patience := end.Sub(now)
-		if call.repeatable { // The other half of the time is for the next node.
-			patience = min(patience, call.wait+max((patience-call.wait)/2, patienceMin))
+		if a := t.try(ctx, choice.node, now); a != nil {
+			return a, nil
 		}
-		n, count := c.nodes.pick(now)
-		answer, err := c.attempt(ctx, n, call, now, now.Add(patience))
-		failure, hasFailed := err.(*UnavailableError)
-		if !hasFailed {
-			return answer, nil
+		if !t.mayContinue() {
+			break
 		}
-		if last == errNotSent || time.Now().Before(end) { // An attempt that was cut short explains little.
-			last = failure.Err
-		}
-		if failure.MayHaveHappened {
-			next := ""
-			if answer != nil {
-				next = answer.code()
-			}
-			if mayHaveHappened {
-				next = commonCode(code, next)
-			}
-			code, mayHaveHappened = next, true
-		}
-		if mayHaveHappened && !call.repeatable {
-			return nil, &UnavailableError{true, c.withCode(failure.Err, code)}
-		}
-		if attempts%count == 0 {
-			sleep(ctx, min(pause, time.Until(end)))
+		if count%choice.nodeCount == 0 {
+			sleep(ctx, min(pause, time.Until(t.schedule.end)))
 			pause = min(2*pause, pauseMax)
 		}
+		now = time.Now()
 	}
-	if cause := cmp.Or(ctx.Err(), context.DeadlineExceeded); !errors.Is(last, cause) {
-		last = fmt.Errorf("%w; %w", last, cause)
+	if t.failedOpen != nil && !isCanceled(ctx) {
+		return t.failedOpen, nil
 	}
-	return nil, &UnavailableError{mayHaveHappened, c.withCode(last, code)}
+	return nil, t.unavailable(ctx)
 }
 
-// attempt sends a call to one node. For a server error it returns both the answer and an error.
-func (c *Client) attempt(ctx context.Context, n *node, call call, start, end time.Time) (a *answer, err error) {
-	ctx, cancel := context.WithDeadline(ctx, end)
-	defer cancel()
-	if call.path == checkPath && !c.config.DisableCombining {
-		a, err = n.combine(ctx, call)
-	} else {
-		a, err = n.exchange(ctx, call, func() {})
-	}
-	if err == nil && a.Status >= http.StatusInternalServerError {
+// try makes one attempt, and returns the answer that ends the call, or nil.
+func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
+	out, end := t.outgoing(start), start.Add(t.schedule.patience(start, t.schedule.end))
+	a, err := t.send(ctx, n, out, end)
+	if err == nil && a.isServerError() {
 		err = n.failure(true, errors.New(a.refusal().Reason))
 	}
-	// A late cancellation counts as a failure, or impatient callers would never leave a frozen node.
-	if !errors.Is(err, context.Canceled) || time.Since(start) >= call.wait+patienceMin {
-		c.nodes.observe(n, a, err)
+	t.client.outage.learn(&t.call, a)
+	if err == nil && !a.Body.Unavailable {
+		t.client.nodes.succeeded(n, a.role)
+		if t.failedOpen != nil && !a.isDecision() {
+			return t.failedOpen
+		}
+		return a
 	}
-	return a, err
+
+	now := time.Now()
+	// A node may answer a little before the announced time.
+	isLate := !out.answerBy.IsZero() && now.Sub(start) >= out.answerBy.Sub(start)*9/10
+	t.hasTimedOut = t.hasTimedOut || isLate || !now.Before(end)
+	// A caller that leaves early says nothing about the node. One that leaves late does, or
+	// impatient callers would never leave a frozen node.
+	hasCallerLeft := ctx.Err() != nil || t.schedule.isPastCallersDeadline(now)
+	if a != nil || !hasCallerLeft || now.Sub(start) >= t.schedule.waitLeft(start)+fairTime {
+		t.client.nodes.failed(n, now)
+	}
+
+	if err == nil {
+		t.failedOpen, t.hasFailedOpenLate = a, isLate
+		t.cause, t.mayHaveHappened = errFailedOpen, true
+		return nil
+	}
+	if !hasCallerLeft && now.Before(end) && !slices.Contains(t.failedNodes, n) {
+		t.failedNodes = append(t.failedNodes, n)
+	}
+	t.recordFailure(asUnavailable(err), a, now)
+	return nil
+}
+
+func (t *attempts) outgoing(now time.Time) outgoing {
+	out := outgoing{path: t.call.path, body: t.call.body, lane: t.call.lane}
+	if t.call.withWait != nil {
+		wait := t.schedule.waitLeft(now)
+		out.path, out.body = t.call.withWait(wait)
+		if wait > 0 {
+			out.lane = waitLane
+		}
+	}
+	out.mayWait = out.lane == waitLane
+	if t.call.operation == OperationCheck {
+		out.answerBy = t.schedule.answerBy(now)
+	}
+	return out
+}
+
+func (t *attempts) send(ctx context.Context, n *node, out outgoing, end time.Time) (*answer, error) {
+	ctx, cancel := context.WithDeadline(ctx, end)
+	defer cancel()
+	if t.call.operation != OperationCheck || t.client.config.DisableCombining {
+		return n.exchange(ctx, out)
+	}
+	// After a timeout a check goes singly, so that the node gets this check's own announced time.
+	if !t.hasTimedOut {
+		a, err := n.combine(ctx, out)
+		if err != nil || !a.Resend {
+			return a, err
+		}
+		// A node without a leader hands checks back immediately, so it never becomes overdue.
+		t.client.outage.suspect(t.call.domain)
+	}
+	out.lane = slowLane
+	return n.exchange(ctx, out)
+}
+
+// recordFailure notes a failed attempt. It has an answer only if it got a server error.
+func (t *attempts) recordFailure(failure *UnavailableError, a *answer, now time.Time) {
+	// An attempt that was cut short explains little, unless it is the only one that was sent.
+	isOnlyOneSent := failure.MayHaveHappened && !t.call.repeatable
+	if t.cause == errNotSent || now.Before(t.schedule.end) || isOnlyOneSent {
+		t.cause = failure.Err
+	}
+	if !failure.MayHaveHappened {
+		return
+	}
+	code := ""
+	if a != nil {
+		code = a.code()
+	}
+	if t.mayHaveHappened {
+		code = commonCode(t.code, code)
+	}
+	t.code, t.mayHaveHappened = code, true
+}
+
+// mayContinue reports whether another attempt is safe, and has a chance of a better answer.
+func (t *attempts) mayContinue() bool {
+	if t.mayHaveHappened && !t.call.repeatable {
+		return false
+	}
+	return t.failedOpen == nil || t.hasFailedOpenLate || t.client.nodes.hasHealthy(time.Now())
+}
+
+// unavailable returns the error of a call that has ended without an answer.
+func (t *attempts) unavailable(ctx context.Context) error {
+	if context.Cause(ctx) == errOutage {
+		return &UnavailableError{MayHaveHappened: t.mayHaveHappened, Err: errOutage}
+	}
+	cause, now := t.cause, time.Now()
+	if ctx.Err() != nil || !now.Before(t.schedule.end) {
+		if ending := cmp.Or(ctx.Err(), context.DeadlineExceeded); !errors.Is(cause, ending) {
+			cause = fmt.Errorf("%w; %w", cause, ending)
+		}
+	}
+	wouldFailOpen := t.call.canFailOpen() && t.client.config.OnUnavailable == Allow && !isCanceled(ctx)
+	if wouldFailOpen && t.schedule.isUnfair(ctx, now) && !t.client.nodes.areAllIn(t.failedNodes) {
+		cause = fmt.Errorf("%w; %w", cause, errShortDeadline)
+	}
+	return &UnavailableError{MayHaveHappened: t.mayHaveHappened, Err: t.client.withCode(cause, t.code)}
+}
+
+// isCanceled reports whether the caller has canceled ctx.
+func isCanceled(ctx context.Context) bool {
+	return ctx.Err() == context.Canceled && context.Cause(ctx) != errOutage
 }
 
 // fetch repeats a call until a node answers, and decodes the body into result. A status other than
-// 200 is an error.
+// 200 is an error, whose body is decoded too.
 func (c *Client) fetch(ctx context.Context, call call, result any) error {
 	call.repeatable = true
 	a, err := c.do(ctx, call)
 	if err != nil {
 		return err
-	} else if err = json.Unmarshal(a.raw, result); a.Status != http.StatusOK {
+	}
+	err = json.Unmarshal(a.raw, result)
+	if a.Status != http.StatusOK {
 		return c.withCode(a.refusal(), a.code())
-	} else if err != nil {
-		return &UnavailableError{true, errUnreadable}
+	}
+	if err != nil {
+		return &UnavailableError{MayHaveHappened: true, Err: errUnreadable}
 	}
 	return nil
-}
-
-// sleep returns when d has passed or ctx has ended.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
-// An endpoint is one of Config.URLs with its connections.
-type endpoint struct {
-	url    *url.URL
-	header http.Header // shared by all requests, and never modified
-	pools  [len(connectionsMax)]*http.Transport
-}
-
-func newEndpoint(rawURL string, config Config) (*endpoint, error) {
-	u, err := url.Parse(rawURL)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" ||
-		u.Scheme+"://"+u.Host != strings.TrimSuffix(rawURL, "/") {
-		return nil, invalid("URLs: %q is not the URL of a node; use http://HOST:PORT or https://HOST:PORT", rawURL)
-	}
-	e := &endpoint{url: u, header: http.Header{"Content-Type": {"application/json"}}}
-	if config.Token != "" {
-		e.header.Set("Authorization", "Bearer "+strings.TrimSpace(config.Token))
-	}
-	// Certificates are for the name, also when a request goes to one of its addresses. HTTP/1.1 has
-	// one request on a connection, which makes connectionsMax the bound of requests in flight.
-	secure := cmp.Or(config.TLS, &tls.Config{}).Clone()
-	secure.ServerName, secure.NextProtos = cmp.Or(secure.ServerName, u.Hostname()), nil
-	for lane, connections := range connectionsMax {
-		e.pools[lane] = &http.Transport{
-			DialContext:         (&net.Dialer{Timeout: min(time.Second, config.Timeout/2)}).DialContext,
-			TLSClientConfig:     secure,
-			TLSHandshakeTimeout: config.Timeout / 2,
-			MaxConnsPerHost:     connections,
-			MaxIdleConnsPerHost: connections,
-			IdleConnTimeout:     time.Minute, // Nodes close theirs after 10 minutes.
-			DisableCompression:  true,
-		}
-	}
-	return e, nil
-}
-
-// exchange sends one HTTP request, and runs beforeWrite once it has a connection. Its errors are
-// [*UnavailableError]s. Without an http.Client it follows no redirect, and without GetBody
-// net/http never replays a POST.
-func (n *node) exchange(ctx context.Context, call call, beforeWrite func()) (*answer, error) {
-	isConnected := false
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
-		isConnected = true
-		beforeWrite()
-	}})
-	method, target := http.MethodPost, n.url.Scheme+"://"+n.address+call.path
-	if call.body == nil {
-		method = http.MethodGet
-	}
-	if call.wait > 0 {
-		call.lane = waitLane
-	}
-	request, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(call.body))
-	if err != nil {
-		return nil, n.failure(false, err)
-	}
-	request.Host, request.Header, request.GetBody = n.url.Host, n.header, nil
-	response, err := n.pools[call.lane].RoundTrip(request)
-	if err != nil {
-		return nil, n.failure(isConnected, cmp.Or(ctx.Err(), err))
-	}
-	defer response.Body.Close()
-	// raw and Responses are sized in advance, because they are the largest allocations of a check.
-	raw := bytes.NewBuffer(make([]byte, 0, min(response.ContentLength, answerBytesMax)+bytes.MinRead))
-	if _, err := raw.ReadFrom(io.LimitReader(response.Body, answerBytesMax)); err != nil {
-		return nil, n.failure(true, cmp.Or(ctx.Err(), err))
-	}
-	h := response.Header
-	a := &answer{Status: response.StatusCode, role: h.Get("Quorate-Role"), raw: raw.Bytes()}
-	a.Headers = quotaHeaders{h.Get("Ratelimit-Policy"), h.Get("Ratelimit"), h.Get("Retry-After")}
-	a.Body.Responses = make([]answer, 0, min(bytes.Count(a.raw, []byte(`"status":`)), batchChecksMax))
-	if json.Unmarshal(a.raw, &a.Body) != nil && a.Status == http.StatusOK {
-		return nil, n.failure(true, errUnreadable)
-	}
-	return a, nil
-}
-
-func (n *node) failure(mayHaveHappened bool, err error) error {
-	return &UnavailableError{mayHaveHappened, fmt.Errorf("%s: %w", n.address, err)}
 }

@@ -1,155 +1,130 @@
 // Package quorate is the client of Quorate, a distributed rate limiter. It checks limits, reserves
-// budgets, reads accounts and their events, and has middleware for net/http.
+// budgets, reads and adjusts accounts, follows their events, and has middleware for net/http.
+//
+// The package quoratetest has a fake for the tests of a service.
 package quorate
 
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"errors"
-	"log/slog"
+	"fmt"
 	"sync/atomic"
 	"time"
 )
 
-// timeoutMax ends the repetition of a request before the nodes forget its ID, which takes a minute.
-const timeoutMax = 50 * time.Second
+const shutdownPollEvery = 5 * time.Millisecond
 
-// OnUnavailable is what a check or a reservation gets if no node decides in time.
-type OnUnavailable int
+// A Checker checks limits, as [Client.Check] does.
+type Checker interface {
+	Check(ctx context.Context, request Request) (Decision, error)
+}
 
-const (
-	ReturnError OnUnavailable = iota // return an [*UnavailableError]
-	Deny                             // deny the request
-	Allow                            // admit the request
-)
-
-// Config has the settings of a [Client]. Only URLs is required.
-type Config struct {
-	// URLs are those of the nodes, such as http://localhost:20001. A name with several addresses,
-	// such as a headless Service, means several nodes. Proxies from the environment are not used.
-	URLs  []string
-	Token string      // sent as a bearer token
-	TLS   *tls.Config // for https; nil trusts the system's CAs
-	// Timeout bounds each call with all its attempts, unless its context ends sooner. The default
-	// is 4 s, which is longer than a leader election. More than 50 s counts as 50 s.
-	Timeout time.Duration
-	// OnUnavailable also applies when the context's deadline passes, but not when it is canceled.
-	OnUnavailable           OnUnavailable
-	DisableCombining        bool // send each check in a request of its own
-	DisableLeaderPreference bool // let the nodes take turns
+// A Limiter has the methods of a [Client] that charge quota. Depend on it to replace the client in tests.
+type Limiter interface {
+	Checker
+	Reserve(ctx context.Context, estimate Request, options ReserveOptions) (*Reservation, error)
+	Report(ctx context.Context, spent Request) (Decision, error)
 }
 
 // A Client sends requests to the nodes of one cluster. Create one and share it between goroutines.
 type Client struct {
-	config     Config
-	nodes      *nodes
-	open       context.Context // ends with Close, and bounds all work in the background
-	close      context.CancelFunc
-	insisting  *atomic.Int64 // goroutines in insist
-	failures   *throttle
-	unrecorded *throttle // apart from failures, so that neither kind of warning hides the other
+	*clientState
+	hasErrorCodes bool
+}
 
-	hasErrorCodes bool // all other fields are shared with the result of WithErrorCodes
+var _ Limiter = (*Client)(nil)
+
+// clientState is what a client shares with the result of [Client.WithErrorCodes].
+type clientState struct {
+	config   Config
+	observer func(context.Context, Observation) // may be nil
+	warnings *warnings
+	nodes    *nodes
+	outage   *outage
+
+	open  context.Context // ends with Close, and bounds the work in the background
+	close context.CancelFunc
+
+	isShuttingDown atomic.Bool
+	inFlight       atomic.Int64 // calls and background settlements that Shutdown waits for
+	insisting      atomic.Int64 // goroutines of insist
 }
 
 // New returns a client without contacting a node. Its errors match [ErrInvalid].
 func New(config Config) (*Client, error) {
-	config.Timeout = min(cmp.Or(config.Timeout, 4*time.Second), timeoutMax)
+	return NewWithOptions(config, Options{})
+}
+
+// NewWithOptions is like [New], with hooks and with credentials that can change.
+func NewWithOptions(config Config, options Options) (*Client, error) {
 	if config.Timeout < 0 {
 		return nil, invalid("Timeout: %v is negative; use 0 for the default", config.Timeout)
 	}
-	nodes, err := newNodes(config)
+	config.Timeout = min(cmp.Or(config.Timeout, timeoutDefault), timeoutMax)
+
+	warnings := &warnings{logger: options.Logger}
+	credentials, err := newCredentials(config, options, warnings)
 	if err != nil {
 		return nil, err
 	}
-	open, cancel := context.WithCancel(context.Background())
-	return &Client{
-		config: config, nodes: nodes, open: open, close: cancel, insisting: new(atomic.Int64),
-		failures: new(throttle), unrecorded: new(throttle),
-	}, nil
+	nodes, err := newNodes(config, credentials, &tracing{options.Propagate, warnings})
+	if err != nil {
+		return nil, err
+	}
+
+	state := &clientState{config: config, observer: options.Observe, warnings: warnings, nodes: nodes}
+	state.open, state.close = context.WithCancel(context.Background())
+	state.outage = newOutage(state.open, config, nodes, warnings)
+	if options.Token != nil || options.RootCAs != nil {
+		go credentials.keepCurrent(state.open)
+	}
+	return &Client{clientState: state}, nil
 }
 
 // WithErrorCodes returns a client whose errors carry the node's code for [ErrorCode]. They may be
 // wrapped, so inspect them with errors.As, not with a type assertion. Both clients share their
 // connections, and closing one closes both.
 func (c *Client) WithErrorCodes() *Client {
-	coded := *c
-	coded.hasErrorCodes = true
-	return &coded
+	return &Client{clientState: c.clientState, hasErrorCodes: true}
 }
 
-// Close closes idle connections, and stops renewing and settling reservations in the background.
+// Close closes idle connections and stops all work in the background, such as renewing reservations
+// and repeating settlements. It does not wait. Afterwards [Client.Reserve] returns [ErrClosed],
+// because nothing would renew the reservation. Other calls still work.
 func (c *Client) Close() {
 	c.close()
+	c.outage.forget()
 	for _, e := range c.nodes.endpoints {
-		for _, pool := range e.pools {
-			pool.CloseIdleConnections()
+		e.pools.Load().closeIdle()
+	}
+}
+
+// Shutdown waits for the calls in flight, including settlements that are being repeated in the
+// background, and then closes the client. If ctx ends first, it closes the client and returns an error.
+//
+// New calls return [ErrClosed], except [Reservation.Settle]. Shutdown does not wait for
+// [Client.Events], or for reservations that nobody is settling.
+func (c *Client) Shutdown(ctx context.Context) error {
+	defer c.Close()
+	c.isShuttingDown.Store(true)
+	for c.inFlight.Load() > 0 {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("quorate: the client was closed with calls in flight: %w", err)
 		}
+		sleep(ctx, shutdownPollEvery)
 	}
+	return nil
 }
 
-// Check charges a request if its limits allow it. A denial is a [Decision], not an error. A check
-// that may have reached a node is repeated only if it has an ID, is ExactlyOnce, or only reads.
-func (c *Client) Check(ctx context.Context, request Request) (Decision, error) {
-	body, err := request.encode(1, checkBytesMax)
-	if err != nil {
-		return Decision{}, err
+// begin registers a call for Shutdown. Unless it returns an error, the caller must call end.
+func (c *Client) begin() error {
+	// Counting comes first, so that Shutdown either sees this call or rejects it.
+	c.inFlight.Add(1)
+	if c.isShuttingDown.Load() {
+		c.end()
+		return ErrClosed
 	}
-	answer, err := c.do(ctx, call{path: checkPath, body: body, repeatable: request.isRepeatable()})
-	return c.orOnUnavailable(c.readDecision(answer, err, request.hits(1)))
+	return nil
 }
 
-// Report charges what was already spent, so no limit denies it. It is repeated until a node
-// confirms it, and charged once. OnUnavailable does not apply. If no limit takes the report, the
-// decision is not Recorded, and the client logs a warning unless the customer is exempt.
-func (c *Client) Report(ctx context.Context, spent Request) (Decision, error) {
-	spent.ExactlyOnce = true
-	body, err := spent.encode(0, otherBytesMax)
-	if err != nil {
-		return Decision{}, err
-	}
-	answer, err := c.do(ctx, call{path: "/v1/report", body: body, repeatable: true})
-	decision, err := c.readDecision(answer, err, spent.hits(0))
-	if err != nil {
-		return Decision{}, err
-	}
-	decision.Recorded = answer.Body.Recorded == nil || *answer.Body.Recorded
-	decision.Reason, _ = answer.Body.Reason.(string)
-	decision.Repeated = answer.Body.Repeated
-	if !decision.Recorded && decision.Reason != "exempt" && c.unrecorded.isDue() {
-		slog.Warn("quorate: a report was not recorded, so it is not billed; check its domain, keys and units",
-			"reason", decision.Reason)
-	}
-	return decision, nil
-}
-
-// orOnUnavailable applies OnUnavailable if no node has decided. A cancellation stays an error,
-// because the sender of an HTTP request can cause one to evade its limit.
-func (c *Client) orOnUnavailable(decision Decision, err error) (Decision, error) {
-	if _, ok := err.(*UnavailableError); !ok || errors.Is(err, context.Canceled) {
-		return decision, err
-	}
-	effects := map[OnUnavailable]string{ReturnError: "fail", Deny: "are denied", Allow: "are admitted"}
-	c.warn("quorate: no node decided, so requests "+effects[c.config.OnUnavailable], err)
-	if c.config.OnUnavailable == ReturnError {
-		return Decision{}, err
-	}
-	return Decision{Admitted: c.config.OnUnavailable == Allow, Unavailable: true}, nil
-}
-
-func (c *Client) warn(message string, err error) {
-	if c.failures.isDue() {
-		slog.Warn(message, "error", err)
-	}
-}
-
-// A throttle allows one warning a minute, because a problem repeats with every request.
-type throttle struct {
-	warnedAt atomic.Int64 // in Unix seconds
-}
-
-func (t *throttle) isDue() bool {
-	now, last := time.Now().Unix(), t.warnedAt.Load()
-	return now-last >= 60 && t.warnedAt.CompareAndSwap(last, now)
-}
+func (c *Client) end() { c.inFlight.Add(-1) }

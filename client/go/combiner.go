@@ -1,9 +1,7 @@
 package quorate
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -11,68 +9,75 @@ import (
 )
 
 const (
-	checkPath      = "/v1/check"
-	batchChecksMax = 256
-	batchBytesMax  = 256 << 10
-	batchDelayMax  = 5 * time.Millisecond // so that a stalled request does not hold up other checks
-	oldNodeFor     = 30 * time.Second     // how long a node that cannot combine gets single checks
+	batchDelayMax = 5 * time.Millisecond   // so that a slow request does not hold up other checks
+	stalledAfter  = 100 * time.Millisecond // such a request is no reason to collect checks
+	stalledMax    = 64                     // on the main lane; further requests leave it
+	oldNodeFor    = 30 * time.Second       // how long a node that cannot combine gets single checks
 )
 
 // A combiner collects the checks for one node while a request to it is in flight.
 type combiner struct {
 	mu         sync.Mutex
-	inFlight   int    // lone checks and batches
-	collecting *batch // nil if inFlight is 0
+	inFlight   []time.Time // the starts of lone checks and batches, the oldest first
+	collecting *batch      // nil if no check is waiting
 	oldUntil   time.Time
 }
 
-// A batch has the checks of one combined request. combiner.mu guards it until done is closed.
-type batch struct {
-	checks  [][]byte // a caller that leaves before isSent removes its own
-	size    int      // at least that of checks, with a comma for each
-	waiting int      // callers that have not left
-	isSent  bool
-	cancel  context.CancelFunc // ends the request; nil while the batch is collecting
-
-	done  chan struct{}
-	outer *answer
-	err   error
-}
-
-// combine has the same results as exchange has for this check.
-func (n *node) combine(ctx context.Context, check call) (*answer, error) {
+// combine has the results that exchange has for this check, or an answer with Resend.
+func (n *node) combine(ctx context.Context, check outgoing) (*answer, error) {
 	n.mu.Lock()
-	if n.inFlight == 0 || len(check.body) >= batchBytesMax || time.Until(n.oldUntil) > 0 {
-		n.inFlight++
+	now := time.Now()
+	if !n.isBusy(now) || len(check.body) >= batchBytesMax || now.Before(n.oldUntil) {
+		check.lane = n.start(now)
 		n.mu.Unlock()
-		defer n.finish()
-		return n.exchange(ctx, check, func() {})
+		defer n.finish(now)
+		return n.exchange(ctx, check)
 	}
-	b := n.collect(check.body)
+	b, index := n.collect(check)
 	n.mu.Unlock()
 
-	isOwn := func(other []byte) bool { return &other[0] == &check.body[0] }
 	select {
 	case <-ctx.Done():
-		return nil, n.failure(n.leave(b, isOwn), ctx.Err())
+		wasSent := n.leave(b, index)
+		return nil, n.failure(wasSent, ctx.Err())
 	case <-b.done:
 	}
-	if b.err != nil || len(b.checks) == 1 || b.outer.Status >= http.StatusInternalServerError {
-		return b.outer, b.err
-	} else if b.outer.Status < http.StatusMultipleChoices {
-		if own := &b.outer.Body.Responses[slices.IndexFunc(b.checks, isOwn)]; !own.Resend {
-			own.role = b.outer.role
-			return own, nil
-		}
+	switch {
+	case b.err != nil || b.sentCount == 1 || b.answer.isServerError():
+		return b.answer, b.err
+	case b.answer.Status >= http.StatusMultipleChoices: // Nothing was charged, and each check may fare differently.
+		return n.exchange(ctx, check)
 	}
-	return n.exchange(ctx, check, func() {})
+	return b.answerOf(index), nil
 }
 
-// collect adds a check to the collecting batch. The caller holds n.mu.
-func (n *node) collect(check []byte) *batch {
-	b := n.collecting
-	if b == nil {
-		b = &batch{done: make(chan struct{})}
+// isBusy reports whether a request is in flight that is likely to end soon. It needs c.mu.
+func (c *combiner) isBusy(now time.Time) bool {
+	return len(c.inFlight) > 0 && now.Sub(c.inFlight[len(c.inFlight)-1]) < stalledAfter
+}
+
+// start registers a request, and returns a lane that stalled requests do not fill. It needs c.mu.
+func (c *combiner) start(now time.Time) lane {
+	c.inFlight = append(c.inFlight, now)
+	if len(c.inFlight) > stalledMax && now.Sub(c.inFlight[stalledMax-1]) >= stalledAfter {
+		return slowLane
+	}
+	return mainLane
+}
+
+// finish ends the request that began at start, and sends what was collected meanwhile.
+func (n *node) finish(start time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	i := slices.Index(n.inFlight, start)
+	n.inFlight = slices.Delete(n.inFlight, i, i+1)
+	n.flush()
+}
+
+// collect adds a check to the collecting batch, and returns its index there. It needs n.mu.
+func (n *node) collect(check outgoing) (*batch, int) {
+	if n.collecting == nil {
+		b := newBatch()
 		n.collecting = b
 		time.AfterFunc(batchDelayMax, func() {
 			n.mu.Lock()
@@ -82,66 +87,67 @@ func (n *node) collect(check []byte) *batch {
 			}
 		})
 	}
-	b.checks, b.size, b.waiting = append(b.checks, check), b.size+len(check)+1, b.waiting+1
-	if len(b.checks) == batchChecksMax || b.size >= batchBytesMax {
+	b := n.collecting
+	index := b.add(check)
+	if b.isFull() {
 		n.flush()
 	}
-	return b
+	return b, index
 }
 
 // leave removes a caller from a batch, and reports whether its check was sent.
-func (n *node) leave(b *batch, isOwn func([]byte) bool) bool {
+func (n *node) leave(b *batch, index int) (wasSent bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !b.isSent {
-		b.checks = slices.DeleteFunc(b.checks, isOwn)
+		b.checks[index] = nil
 	}
-	if b.waiting--; b.waiting == 0 && b.cancel != nil {
+	b.waiting--
+	if b.waiting == 0 && b.cancel != nil {
 		b.cancel()
 	}
 	return b.isSent
 }
 
-// finish ends a request in flight.
-func (n *node) finish() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.inFlight--
-	n.flush()
-}
-
-// flush starts the request of the collecting batch, if any. The caller holds n.mu.
+// flush starts the request of the collecting batch, if any. It needs n.mu.
 func (n *node) flush() {
-	if b := n.collecting; b != nil && b.waiting > 0 {
-		ctx, cancel := context.WithCancel(context.Background())
-		n.inFlight, b.cancel = n.inFlight+1, cancel
-		go n.send(ctx, b)
-	}
+	b := n.collecting
 	n.collecting = nil
+	if b == nil || b.waiting == 0 {
+		return
+	}
+	// The request belongs to no caller, so it has nobody's deadline or trace context.
+	ctx, cancel := context.WithCancel(context.Background())
+	b.cancel = cancel
+	now := time.Now()
+	lane := n.start(now)
+	go func() {
+		defer close(b.done)
+		defer n.finish(now)
+		defer cancel()
+		n.sendBatch(ctx, b, lane)
+	}()
 }
 
-func (n *node) send(ctx context.Context, b *batch) {
-	defer close(b.done)
-	defer n.finish()
-	defer b.cancel()
-	// Callers can withdraw until there is a connection, so the body is filled only then. net/http
-	// needs its length earlier, so spaces take the place of withdrawn checks.
-	body := bytes.Repeat([]byte(" "), b.size+len(`{"requests":[]}`))
-	b.outer, b.err = n.exchange(ctx, call{path: checkPath, body: body}, func() {
+func (n *node) sendBatch(ctx context.Context, b *batch, lane lane) {
+	body := b.blankBody()
+	b.answer, b.err = n.exchange(ctx, outgoing{
+		path: checkPath, body: body, lane: lane, answerBy: b.answerBy,
+		onConnection: func() {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			b.fill(body)
+		},
+	})
+	if b.err != nil || b.sentCount <= 1 {
+		return
+	}
+	switch {
+	case b.answer.Status == http.StatusBadRequest:
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		b.isSent = true
-		if len(b.checks) == 1 {
-			copy(body, b.checks[0])
-		} else {
-			_ = fmt.Appendf(body[:0], `{"requests":[%s]}`, bytes.Join(b.checks, []byte(",")))
-		}
-	})
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if isCombined := b.err == nil && len(b.checks) > 1; isCombined && b.outer.Status == http.StatusBadRequest {
 		n.oldUntil = time.Now().Add(oldNodeFor)
-	} else if isCombined && b.outer.Status < http.StatusMultipleChoices && len(b.outer.Body.Responses) != len(b.checks) {
-		b.err = n.failure(true, errUnreadable)
+	case b.answer.Status < http.StatusMultipleChoices && len(b.answer.Body.Responses) != b.sentCount:
+		b.answer, b.err = nil, n.failure(true, errUnreadable)
 	}
 }

@@ -25,7 +25,7 @@ func startCombining(t *testing.T, connections int) *combining {
 	c := &combining{T: t, fake: startFakeNode(t)}
 	c.client = newClient(t, Config{}, c.fake.url)
 	c.node = c.client.nodes.all[0]
-	c.node.pools[mainLane].MaxConnsPerHost = connections
+	c.node.pools.Load().lanes[mainLane].MaxConnsPerHost = connections
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
 	c.loneResult, c.cancelLone = startCheck(ctx, c.client, "lone"), cancel
@@ -37,15 +37,21 @@ func startCombining(t *testing.T, connections int) *combining {
 func (c *combining) stopTimer() {
 	c.node.mu.Lock()
 	defer c.node.mu.Unlock()
-	c.node.collecting = &batch{done: make(chan struct{})}
+	c.node.collecting = newBatch()
+	// A start in the future keeps the node busy, however slow the machine is.
+	c.node.inFlight = append(c.node.inFlight, time.Now().Add(time.Hour))
 }
 
 // collect starts a check, and waits until the batch of stopTimer has it.
 func (c *combining) collect(id string) (<-chan error, context.CancelFunc) {
+	return c.collectWith(context.Background(), id)
+}
+
+func (c *combining) collectWith(ctx context.Context, id string) (<-chan error, context.CancelFunc) {
 	c.node.mu.Lock()
 	b, before := c.node.collecting, c.node.collecting.waiting
 	c.node.mu.Unlock()
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(ctx)
 	c.Cleanup(cancel)
 	result := startCheck(ctx, c.client, id)
 	await(c.T, id+" is collected", func() bool {
@@ -54,6 +60,12 @@ func (c *combining) collect(id string) (<-chan error, context.CancelFunc) {
 		return b.waiting > before
 	})
 	return result, cancel
+}
+
+func (c *combining) flush() {
+	c.node.mu.Lock()
+	defer c.node.mu.Unlock()
+	c.node.flush()
 }
 
 // expect returns the next request, which must have these checks, in the single form if it is one.
@@ -102,9 +114,7 @@ func TestCheckCanceledWhileItsBatchAwaitsAConnectionIsNeverSent(t *testing.T) {
 	a, _ := c.collect("a")
 	b, cancelB := c.collect("b")
 	d, _ := c.collect("d")
-	c.node.mu.Lock()
-	c.node.flush()
-	c.node.mu.Unlock()
+	c.flush()
 	cancelB()
 	wantUnavailable(t, receive(t, b), context.Canceled, false)
 	c.lone.admit()
@@ -138,7 +148,7 @@ func TestCombinedRequestEndsWhenNobodyWaits(t *testing.T) {
 	await(t, "nothing is in flight", func() bool {
 		c.node.mu.Lock()
 		defer c.node.mu.Unlock()
-		return c.node.inFlight == 0
+		return len(c.node.inFlight) == 1 // that of stopTimer
 	})
 }
 
@@ -207,5 +217,45 @@ func TestFailedBatchMayHaveHappenedForEachCheck(t *testing.T) {
 			wantUnavailable(t, receive(t, a), nil, true)
 			wantUnavailable(t, receive(t, b), nil, true)
 		})
+	}
+}
+
+func TestHandedBackCheckLeavesTheMainLaneFree(t *testing.T) {
+	c := startCombining(t, 1)
+	c.stopTimer()
+	c.collect("a")
+	c.collect("b")
+	c.lone.admit()
+	c.expect("a", "b").reply(200, `{"responses":[{"resend":true},{"resend":true}]}`)
+	receive(t, c.fake.requests)
+	receive(t, c.fake.requests)
+	next := startCheck(context.Background(), c.client, "next")
+	c.expect("next").admit()
+	wantNoError(t, next)
+}
+
+func TestStalledRequestsNeitherCollectChecksNorFillTheMainLane(t *testing.T) {
+	var c combiner
+	start := time.Now()
+	for range stalledMax + 1 {
+		if c.start(start) != mainLane || !c.isBusy(start) {
+			t.Fatal("a new request counts as stalled")
+		}
+	}
+	if later := start.Add(stalledAfter); c.isBusy(later) || c.start(later) != slowLane {
+		t.Error("stalled requests delay the next check")
+	}
+}
+
+func TestBatchAnnouncesTheTimeOfItsLatestCheck(t *testing.T) {
+	var none time.Time
+	early, late := time.Unix(1, 0), time.Unix(2, 0)
+	for _, c := range [][3]time.Time{{early, late, late}, {late, early, late}, {none, late, none}, {late, none, none}} {
+		b := newBatch()
+		b.add(outgoing{answerBy: c[0]})
+		b.add(outgoing{answerBy: c[1]})
+		if !b.answerBy.Equal(c[2]) {
+			t.Errorf("%v: got %v", c, b.answerBy)
+		}
 	}
 }

@@ -1,11 +1,18 @@
 package quorate
 
 import (
-	"cmp"
 	"encoding/json"
+	"math"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
+)
+
+const (
+	policyHeader     = "Ratelimit-Policy"
+	stateHeader      = "Ratelimit"
+	retryAfterHeader = "Retry-After"
 )
 
 // A Decision says whether a request may proceed, and what is left of its limits.
@@ -44,6 +51,12 @@ func (d Decision) Limits() (limits []Limit) {
 	return limits
 }
 
+// WithLimits returns a copy of the decision that has these limits. It is meant for fakes.
+func (d Decision) WithLimits(limits ...Limit) Decision {
+	d.limits, _ = json.Marshal(limits) // It fails only for a year after 9999.
+	return d
+}
+
 // Remaining returns the least that is left of the limits with this unit, or with none for "".
 // It ignores soft limits, and ok is false if no limit applies.
 func (d Decision) Remaining(unit string) (least int64, ok bool) {
@@ -56,70 +69,29 @@ func (d Decision) Remaining(unit string) (least int64, ok bool) {
 }
 
 // SetHeaders sets RateLimit-Policy, RateLimit and Retry-After in h, if the decision has them.
-func (d Decision) SetHeaders(h http.Header) {
-	values := [...]string{d.headers.Policy, d.headers.State, d.headers.RetryAfter}
-	for i, name := range [...]string{"Ratelimit-Policy", "Ratelimit", "Retry-After"} {
-		if values[i] != "" {
-			h.Set(name, values[i])
-		}
+func (d Decision) SetHeaders(h http.Header) { d.writeHeaders(h, http.Header.Set) }
+
+// AddHeaders is like [Decision.SetHeaders], but keeps the limits that h lists already.
+func (d Decision) AddHeaders(h http.Header) { d.writeHeaders(h, addToList) }
+
+func (d Decision) writeHeaders(h http.Header, writeList func(h http.Header, name, value string)) {
+	if d.headers.Policy != "" {
+		writeList(h, policyHeader, d.headers.Policy)
+	}
+	if d.headers.State != "" {
+		writeList(h, stateHeader, d.headers.State)
+	}
+	if d.headers.RetryAfter != "" {
+		h.Set(retryAfterHeader, d.headers.RetryAfter)
+	} else if d.RetryAfter > 0 { // The decision is that of a fake.
+		h.Set(retryAfterHeader, strconv.Itoa(int(math.Ceil(d.RetryAfter.Seconds()))))
 	}
 }
 
-type quotaHeaders struct {
-	Policy     string `json:"ratelimit-policy"`
-	State      string `json:"ratelimit"`
-	RetryAfter string `json:"retry-after"`
-}
-
-// An answer is a node's response to a call, or one element of a combined response.
-type answer struct {
-	Status  int
-	Resend  bool
-	Headers quotaHeaders
-	Body    struct {
-		Admitted, Unavailable bool
-		Granted               int64
-		Limits                json.RawMessage
-		DeniedBy              struct{ Policy, Name string }
-		UnusedCosts           []string
-		Hold                  hold
-		Recorded              *bool // nil from nodes before 0.5
-		Reason                any   // a string, except from a proxy
-		Repeated              bool
-		Responses             []answer
-		Error                 string
-		Code                  any // a string, except from a proxy
+// addToList keeps a list in one line, because many clients read only the first.
+func addToList(h http.Header, name, value string) {
+	if earlier := h.Values(name); len(earlier) > 0 {
+		value = strings.Join(earlier, ", ") + ", " + value
 	}
-	role string // from the header Quorate-Role
-	raw  []byte // the whole body, for the calls that are not decisions
-}
-
-// readDecision returns the decision in the result of a call for this many hits.
-func (c *Client) readDecision(a *answer, err error, hits int64) (Decision, error) {
-	if err != nil {
-		return Decision{}, err
-	} else if a.Status >= http.StatusMultipleChoices && a.Status != http.StatusTooManyRequests {
-		return Decision{}, c.withCode(a.refusal(), a.code())
-	} else if a.Body.Limits == nil {
-		return Decision{}, &UnavailableError{true, errUnreadable}
-	}
-	d := Decision{Admitted: a.Body.Admitted, Unavailable: a.Body.Unavailable, UnusedCosts: a.Body.UnusedCosts}
-	d.limits, d.headers, d.hold = a.Body.Limits, a.Headers, a.Body.Hold
-	if d.Admitted {
-		d.Granted = cmp.Or(a.Body.Granted, max(hits, 0))
-	} else {
-		seconds, _ := strconv.Atoi(a.Headers.RetryAfter)
-		d.RetryAfter = time.Duration(seconds) * time.Second
-		d.DeniedBy = a.Body.DeniedBy.Policy + "/" + a.Body.DeniedBy.Name
-	}
-	return d, nil
-}
-
-func (a *answer) refusal() *RefusedError {
-	return &RefusedError{a.Status, cmp.Or(a.Body.Error, http.StatusText(a.Status))}
-}
-
-func (a *answer) code() string {
-	code, _ := a.Body.Code.(string)
-	return code
+	h.Set(name, value)
 }

@@ -9,11 +9,21 @@ import (
 // ErrInvalid matches the errors about arguments that this package rejects. Nothing was charged.
 var ErrInvalid = errors.New("quorate: invalid argument")
 
-var errNotSent = errors.New("nothing was sent")
-var errUnreadable = errors.New("the response is not that of a Quorate node; check the URLs")
+// ErrClosed is the error of a reservation after [Client.Close], and of any new call after
+// [Client.Shutdown]. Nothing was sent, and OnUnavailable does not apply.
+var ErrClosed = errors.New("quorate: the client is closed")
+
+// These are the causes of an [UnavailableError].
+var (
+	errNotSent       = errors.New("nothing was sent")
+	errUnreadable    = errors.New("the response is not that of a Quorate node; check the URLs")
+	errFailedOpen    = errors.New("the cluster has not decided")
+	errOutage        = errors.New("the cluster has not decided for several seconds, so the client does not wait for it")
+	errShortDeadline = errors.New("the deadline was too short to tell whether the cluster is unavailable")
+)
 
 func invalid(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: "+format, append([]any{ErrInvalid}, args...)...)
 }
 
 // ErrorCode returns the stable name that a node gave for an error of [Client.WithErrorCodes], such
@@ -59,6 +69,12 @@ func (c *Client) withCode(err error, code string) error {
 		return err
 	}
 	return &codedError{err, code}
+}
+
+// asUnavailable returns the [*UnavailableError] in err, or nil.
+func asUnavailable(err error) *UnavailableError {
+	unavailable, _ := err.(*UnavailableError) // This package never wraps one.
+	return unavailable
 }
 
 // asRefused returns the [*RefusedError] in err, or nil.

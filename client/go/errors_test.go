@@ -3,8 +3,6 @@ package quorate
 import (
 	"context"
 	"errors"
-	"net/http"
-	"net/http/httptest"
 	"testing"
 )
 
@@ -24,22 +22,5 @@ func TestOnlyAClientWithErrorCodesWrapsARefusal(t *testing.T) {
 	var refused *RefusedError
 	if !errors.As(coded, &refused) || *refused != want || coded.Error() != released.Error() || ErrorCode(coded) != "forbidden" {
 		t.Errorf("got %#v (%v), want %#v with the code forbidden", coded, coded, &want)
-	}
-}
-
-func TestMiddlewareWithErrorCodesRecognizesRefusals(t *testing.T) {
-	node := startFakeNode(t)
-	handler := newClient(t, Config{}, node.url).WithErrorCodes().Middleware(ByHeader("X-User"))(http.NotFoundHandler())
-	for fromNode, want := range map[int]int{400: 400, 403: 500} {
-		status := make(chan int, 1)
-		go func() {
-			w := httptest.NewRecorder()
-			handler.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
-			status <- w.Code
-		}()
-		receive(t, node.requests).reply(fromNode, `{"error":"no","code":"any"}`)
-		if got := receive(t, status); got != want {
-			t.Errorf("got status %d after the node's %d, want %d", got, fromNode, want)
-		}
 	}
 }

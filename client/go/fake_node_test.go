@@ -1,15 +1,19 @@
 package quorate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -21,6 +25,7 @@ const patience = 30 * time.Second
 type fakeNode struct {
 	url      string
 	requests chan *fakeRequest
+	probes   chan *fakeRequest // also the requests for /health
 }
 
 type fakeRequest struct {
@@ -41,13 +46,18 @@ func listen(t *testing.T) net.Listener {
 	return nil
 }
 
+// startFakeNode never answers a probe, unless the test takes it from probes.
 func startFakeNode(t *testing.T) *fakeNode {
 	listener := listen(t)
-	n := &fakeNode{"http://" + listener.Addr().String(), make(chan *fakeRequest, 1000)}
+	n := &fakeNode{"http://" + listener.Addr().String(), make(chan *fakeRequest, 1000), make(chan *fakeRequest, 1000)}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		request := &fakeRequest{r, string(body), make(chan http.HandlerFunc, 1)}
-		n.requests <- request
+		if r.URL.Path == "/health" || r.Header.Get("Quorate-Probe") == "true" {
+			n.probes <- request
+		} else {
+			n.requests <- request
+		}
 		select {
 		case respond := <-request.respond:
 			respond(w, r)
@@ -105,13 +115,83 @@ func (r *fakeRequest) admit() {
 }
 
 func newClient(t *testing.T, config Config, urls ...string) *Client {
-	config.URLs, config.Timeout = urls, patience
-	c, err := New(config)
+	return newClientWith(t, config, Options{}, urls...)
+}
+
+func newClientWith(t *testing.T, config Config, options Options, urls ...string) *Client {
+	config.URLs, config.Timeout = urls, cmp.Or(config.Timeout, patience)
+	options.Logger = cmp.Or(options.Logger, new(testLog).logger())
+	c, err := NewWithOptions(config, options)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
 	return c
+}
+
+// closedURL returns a URL at which connections are refused.
+func closedURL(t *testing.T) string {
+	listener := listen(t)
+	listener.Close()
+	return "http://" + listener.Addr().String()
+}
+
+// A testLog keeps what a client logs.
+type testLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *testLog) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+
+func (l *testLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(line)
+}
+
+func (l *testLog) count(pattern string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(regexp.MustCompile(pattern).FindAllString(l.text.String(), -1))
+}
+
+// expect waits for lines that match, each of which must appear once.
+func (l *testLog) expect(t *testing.T, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		await(t, "the log has "+pattern, func() bool { return l.count(pattern) > 0 })
+		if count := l.count(pattern); count != 1 {
+			t.Errorf("the log has %q %d times", pattern, count)
+		}
+	}
+}
+
+// A result is what a check has returned.
+type result struct {
+	Decision
+	err error
+}
+
+func startRequest(ctx context.Context, c *Client, request Request) <-chan result {
+	done := make(chan result, 1)
+	go func() {
+		decision, err := c.Check(ctx, request)
+		done <- result{decision, err}
+	}()
+	return done
+}
+
+const (
+	admitted   = `{"admitted":true,"limits":[]}`
+	denied     = `{"admitted":false,"limits":[]}`
+	failedOpen = `{"admitted":true,"limits":[],"unavailable":true}`
+)
+
+// makeOverdue lets a node have been silent for this much longer than it may.
+func makeOverdue(n *node, by time.Duration) {
+	since := time.Now().Add(-overdueAfter - by)
+	n.silentSince.Store(&since)
 }
 
 func receive[T any](t *testing.T, from <-chan T) (value T) {
@@ -161,4 +241,13 @@ func wantUnavailable(t *testing.T, err, cause error, mayHaveHappened bool) {
 	if !errors.As(err, &unavailable) || unavailable.MayHaveHappened != mayHaveHappened || cause != nil && !errors.Is(err, cause) {
 		t.Errorf("got %#v (%v), want one of %v with MayHaveHappened %v", err, err, cause, mayHaveHappened)
 	}
+}
+
+func expectPath(t *testing.T, fake *fakeNode, path string) *fakeRequest {
+	t.Helper()
+	request := receive(t, fake.requests)
+	if request.URL.Path != path {
+		t.Fatalf("got a request for %s, want %s", request.URL, path)
+	}
+	return request
 }

@@ -1,27 +1,11 @@
 package quorate
 
 import (
-	"context"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"time"
 )
-
-const (
-	resolveEvery = 5 * time.Second
-	avoidFor     = 5 * time.Second // after a failure, while other nodes work
-	addressesMax = 256             // of one name
-)
-
-// A node is one address of an endpoint.
-type node struct {
-	*endpoint
-	address string // the host of the endpoint's URL, until its name is resolved
-	combiner
-	failedAt time.Time // guarded by nodes.mu
-}
 
 // nodes chooses the node for each attempt.
 type nodes struct {
@@ -30,90 +14,144 @@ type nodes struct {
 
 	mu         sync.Mutex
 	all        []*node // never empty
-	leader     *node   // nil if it is unknown or not preferred
+	leader     *node   // one of all; nil if it is unknown or not preferred
 	turn       int
+	probeTurn  int
 	resolvedAt time.Time
 }
 
-func newNodes(config Config) (*nodes, error) {
+// A choice is the node for an attempt.
+type choice struct {
+	node         *node
+	nodeCount    int
+	foundOverdue bool // this node or another is overdue
+}
+
+func newNodes(config Config, credentials *credentials, tracing *tracing) (*nodes, error) {
 	if len(config.URLs) == 0 {
 		return nil, invalid("URLs: is empty; give the URL of at least one node")
 	}
 	// Clients that start together should not all begin with the same node.
-	ns := &nodes{preferLeader: !config.DisableLeaderPreference, turn: rand.IntN(addressesMax)}
+	turn := rand.IntN(addressesMax)
+	ns := &nodes{preferLeader: !config.DisableLeaderPreference, turn: turn, probeTurn: turn}
 	for _, url := range config.URLs {
-		e, err := newEndpoint(url, config)
+		e, err := newEndpoint(url, config, credentials, tracing)
 		if err != nil {
 			return nil, err
 		}
-		ns.endpoints, ns.all = append(ns.endpoints, e), append(ns.all, &node{endpoint: e, address: e.url.Host})
+		ns.endpoints = append(ns.endpoints, e)
+		ns.all = append(ns.all, &node{endpoint: e, address: e.url.Host})
 	}
 	return ns, nil
 }
 
-// pick returns the leader, or else the next node that is not avoided, or else the one whose
-// failure is the oldest. It also returns the number of nodes.
-func (ns *nodes) pick(now time.Time) (*node, int) {
+// choose returns the best node, and asks the overdue ones that it skips whether they are back.
+func (ns *nodes) choose(now time.Time) choice {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if now.Sub(ns.resolvedAt) >= resolveEvery {
-		ns.resolvedAt = now
-		for _, e := range ns.endpoints {
-			go ns.resolve(e)
+	ns.resolveIfOlder(resolveEvery, now)
+	c := choice{node: ns.best(now), nodeCount: len(ns.all)}
+	for _, n := range ns.all {
+		if n.isOverdue(now) {
+			c.foundOverdue = true
+			if n != c.node {
+				ns.askHealthIfDue(n, now)
+			}
 		}
 	}
-	if slices.Contains(ns.all, ns.leader) {
-		return ns.leader, len(ns.all)
-	}
-	for range ns.all {
-		ns.turn = (ns.turn + 1) % len(ns.all)
-		if n := ns.all[ns.turn]; now.Sub(n.failedAt) >= avoidFor {
-			return n, len(ns.all)
-		}
-	}
-	return slices.MinFunc(ns.all, func(a, b *node) int { return a.failedAt.Compare(b.failedAt) }), len(ns.all)
+	return c
 }
 
-// observe records the result of an attempt.
-func (ns *nodes) observe(n *node, a *answer, err error) {
+// best returns the leader, or else the next healthy node, or else the least bad one. It needs ns.mu.
+func (ns *nodes) best(now time.Time) *node {
+	if ns.leader != nil && !ns.leader.isOverdue(now) {
+		return ns.leader
+	}
+	ns.leader = nil
+	for range ns.all {
+		ns.turn = (ns.turn + 1) % len(ns.all)
+		if n := ns.all[ns.turn]; n.isHealthy(now) {
+			return n
+		}
+	}
+	return slices.MinFunc(ns.all, func(a, b *node) int { return compareUnhealthy(a, b, now) })
+}
+
+// compareUnhealthy puts failed nodes first, by the oldest failure, and then overdue ones, by the shortest silence.
+func compareUnhealthy(a, b *node, now time.Time) int {
+	aSince, isAOverdue := a.overdueSince(now)
+	bSince, isBOverdue := b.overdueSince(now)
+	switch {
+	case isAOverdue && isBOverdue:
+		return bSince.Compare(aSince)
+	case isAOverdue:
+		return 1
+	case isBOverdue:
+		return -1
+	}
+	return a.failedAt.Compare(b.failedAt)
+}
+
+// askHealthIfDue needs ns.mu.
+func (ns *nodes) askHealthIfDue(n *node, now time.Time) {
+	if n.isAskingHealth || now.Sub(n.askedHealthAt) < askHealthEvery {
+		return
+	}
+	n.isAskingHealth, n.askedHealthAt = true, now
+	go func() {
+		if err := n.askHealth(); err != nil {
+			ns.failed(n, time.Now())
+		}
+		ns.mu.Lock()
+		defer ns.mu.Unlock()
+		n.isAskingHealth = false
+	}()
+}
+
+// nextToProbe lets all nodes take turns, whatever their state.
+func (ns *nodes) nextToProbe(now time.Time) *node {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	ns.resolveIfOlder(resolveInOutageEvery, now)
+	ns.probeTurn = (ns.probeTurn + 1) % len(ns.all)
+	return ns.all[ns.probeTurn]
+}
+
+func (ns *nodes) succeeded(n *node, role string) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	n.failedAt = time.Time{}
-	if err != nil {
-		n.failedAt = time.Now()
-	}
-	if ns.leader == n && (err != nil || a.role == "follower") {
+	switch {
+	case role == "follower" && ns.leader == n:
 		ns.leader = nil
-	} else if err == nil && a.role == "leader" && ns.preferLeader {
+	case role == "leader" && ns.leader != n && ns.preferLeader && slices.Contains(ns.all, n):
 		ns.leader = n
 	}
 }
 
-// resolve updates the nodes of an endpoint. They are unchanged if its name does not resolve.
-func (ns *nodes) resolve(e *endpoint) {
-	ctx, cancel := context.WithTimeout(context.Background(), resolveEvery)
-	defer cancel()
-	// One family is enough: the addresses of the other lead to the same nodes.
-	ips, err := net.DefaultResolver.LookupIP(ctx, "ip4", e.url.Hostname())
-	if err != nil {
-		ips, _ = net.DefaultResolver.LookupIP(ctx, "ip6", e.url.Hostname())
-	}
-	var addresses []string
-	for _, ip := range ips[:min(len(ips), addressesMax)] {
-		addresses = append(addresses, net.JoinHostPort(ip.String(), e.url.Port()))
-	}
-	ns.update(e, addresses)
-}
-
-func (ns *nodes) update(e *endpoint, addresses []string) {
+func (ns *nodes) failed(n *node, now time.Time) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	ns.all = slices.DeleteFunc(ns.all, func(n *node) bool {
-		return n.endpoint == e && len(addresses) > 0 && !slices.Contains(addresses, n.address)
-	})
-	for _, address := range addresses {
-		if !slices.ContainsFunc(ns.all, func(n *node) bool { return n.endpoint == e && n.address == address }) {
-			ns.all = append(ns.all, &node{endpoint: e, address: address})
+	n.failedAt = now
+	if ns.leader == n {
+		ns.leader = nil
+	}
+}
+
+func (ns *nodes) hasHealthy(now time.Time) bool {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	return slices.ContainsFunc(ns.all, func(n *node) bool { return n.isHealthy(now) })
+}
+
+// areAllIn reports whether the address of every node is that of one of these.
+func (ns *nodes) areAllIn(these []*node) bool {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	for _, n := range ns.all {
+		if !slices.ContainsFunc(these, func(other *node) bool { return other.address == n.address }) {
+			return false
 		}
 	}
+	return true
 }

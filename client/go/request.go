@@ -1,17 +1,8 @@
 package quorate
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"fmt"
-	"maps"
-	"math/rand/v2"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // A Descriptor has the keys and values that policies match and count by, such as {"team": "search"}.
@@ -34,6 +25,8 @@ type Request struct {
 	LimitWindow time.Duration
 }
 
+func (r *Request) domain() string { return cmp.Or(r.Domain, "default") }
+
 func (r *Request) hits(byDefault int64) int64 {
 	if r.NoHits {
 		return 0
@@ -41,75 +34,16 @@ func (r *Request) hits(byDefault int64) int64 {
 	return cmp.Or(r.Hits, byDefault)
 }
 
+// isRepeatable reports whether a check takes effect once, however often it arrives.
 func (r *Request) isRepeatable() bool {
-	onlyReads := r.NoHits && cmp.Or(slices.Collect(maps.Values(r.Costs))...) == 0 // no cost but 0
-	return onlyReads || r.ID != "" || r.ExactlyOnce
+	return r.ID != "" || r.ExactlyOnce || r.onlyReads()
 }
 
-// encode returns the JSON body. It does not use json.Marshal, which is slower, and replaces
-// invalid UTF-8 and could thereby charge another customer.
-func (r *Request) encode(defaultHits int64, bytesMax int) (_ []byte, err error) {
-	body := make([]byte, 0, 160)
-	add := func(syntax, text string) {
-		body = appendQuoted(append(body, syntax...), text)
-		if !utf8.ValidString(text) || len(body) > bytesMax {
-			err = invalid("a key, value, unit, domain or ID is not valid UTF-8, or far too long; encode or hash it")
+func (r *Request) onlyReads() bool {
+	for _, cost := range r.Costs {
+		if cost != 0 {
+			return false
 		}
 	}
-	add(`{"domain":`, cmp.Or(r.Domain, "default"))
-	body = append(body, `,"descriptors":[`...)
-	if r.ClientID != "" || len(r.Descriptors) == 0 {
-		add(`[{"key":"client_id","value":`, r.ClientID)
-		body = append(body, `}],`...)
-	}
-	for _, descriptor := range r.Descriptors {
-		body = append(body, '[')
-		// In another order, a repetition with the same ID would be a different request.
-		for _, key := range slices.Sorted(maps.Keys(descriptor)) {
-			add(`{"key":`, key)
-			add(`,"value":`, descriptor[key])
-			body = append(body, `},`...)
-		}
-		body = append(endList(body, ']'), ',')
-	}
-	body = strconv.AppendInt(append(endList(body, ']'), `,"hits":`...), r.hits(defaultHits), 10)
-	if len(r.Costs) > 0 {
-		body = append(body, `,"costs":{`...)
-		for unit, cost := range r.Costs {
-			add("", unit)
-			body = fmt.Appendf(body, ":%d,", cost)
-		}
-		body = endList(body, '}')
-	}
-	if r.Partial {
-		body = append(body, `,"partial":true`...)
-	}
-	if r.Limit != 0 || r.LimitWindow != 0 {
-		body = fmt.Appendf(body, `,"limit":{"hits":%d,"window":%q}`, r.Limit, duration(r.LimitWindow))
-	}
-	if r.ID != "" {
-		add(`,"id":`, r.ID)
-	} else if r.ExactlyOnce {
-		body = fmt.Appendf(body, `,"id":"%016x%016x"`, rand.Uint64(), rand.Uint64())
-	}
-	return append(body, '}'), err
-}
-
-func appendQuoted(body []byte, text string) []byte {
-	if strings.ContainsFunc(text, func(c rune) bool { return c < ' ' || c == '"' || c == '\\' }) {
-		quoted, _ := json.Marshal(text) // It cannot fail for a string.
-		return append(body, quoted...)
-	}
-	return append(append(append(body, '"'), text...), '"')
-}
-
-// endList closes a JSON array or object in which each element is followed by a comma.
-func endList(body []byte, bracket byte) []byte {
-	return append(bytes.TrimSuffix(body, []byte(",")), bracket)
-}
-
-// duration formats d as the nodes read it: in whole numbers, rounded up to a millisecond.
-func duration(d time.Duration) string {
-	ms := (d + time.Millisecond - 1).Milliseconds()
-	return fmt.Sprintf("%dh%dm%ds%dms", ms/3_600_000, ms/60_000%60, ms/1000%60, ms%1000)
+	return r.NoHits
 }

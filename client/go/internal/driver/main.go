@@ -10,7 +10,6 @@ import (
 	"log"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -36,13 +35,23 @@ type call struct {
 	Partial, ExactlyOnce bool
 	Limit                struct{ Hits, WindowMs int64 }
 	TTLMs                int64
+	DeadlineMs           *float64
+	Quietly, Wait        bool
+	Rate, Seconds        float64
+	Address              string
 
 	Policy, Namespace, After string
 	Key                      quorate.Descriptor
+	Name, Note               string
+	Grant                    int64
 }
 
-// These map the number of a call to its *quorate.Client, *quorate.Reservation or context.CancelFunc.
-var clients, reservations, cancels sync.Map
+// These map the number of a call to its *quorate.Client, *outcomes, *quorate.Reservation or context.CancelFunc.
+var clients, observed, reservations, cancels sync.Map
+
+const shutdownTimeout = 30 * time.Second
+
+var errCallersDeadline = errors.New("the caller's deadline has passed")
 
 func main() {
 	var outputMu sync.Mutex
@@ -81,24 +90,28 @@ func main() {
 	}
 }
 
-func load[T any](m *sync.Map, n int) T {
+func lookUp[T any](m *sync.Map, n int) T {
 	value, _ := m.Load(n)
 	typed, _ := value.(T)
 	return typed
 }
 
 func run(ctx context.Context, c call) (object, error) {
-	client := load[*quorate.Client](&clients, c.Client)
+	client := lookUp[*quorate.Client](&clients, c.Client)
 	switch c.Op {
 	case "client":
-		client, err := quorate.New(c.config())
+		counts := &outcomes{counts: map[quorate.Outcome]int{}}
+		client, err := quorate.NewWithOptions(c.config(), quorate.Options{Observe: counts.observe, Logger: logger})
 		if err == nil {
 			clients.Store(c.N, client.WithErrorCodes())
+			observed.Store(c.N, counts)
 		}
 		return object{}, err
 	case "check":
-		decision, err := client.Check(ctx, c.request())
+		decision, err := check(ctx, client, c)
 		return decisionJSON(decision), err
+	case "load":
+		return object{"samples": load(ctx, client, c)}, nil
 	case "report":
 		decision, err := client.Report(ctx, c.request())
 		return decisionJSON(decision), err
@@ -110,7 +123,7 @@ func run(ctx context.Context, c call) (object, error) {
 		reservations.Store(c.N, reservation)
 		return decisionJSON(reservation.Decision), nil
 	case "settle":
-		return settle(load[*quorate.Reservation](&reservations, c.Reservation), c)
+		return settle(lookUp[*quorate.Reservation](&reservations, c.Reservation), c)
 	case "account":
 		periods, err := client.Account(ctx, c.Policy, c.Key)
 		byName := object{}
@@ -120,6 +133,24 @@ func run(ctx context.Context, c call) (object, error) {
 			}
 		}
 		return object{"periods": each(periods, periodJSON), "byName": byName}, err
+	case "adjust":
+		adjusted, err := client.Adjust(ctx, c.Policy, quorate.Adjustment{ID: c.ID, Customer: c.Key, Name: c.Name, Grant: c.Grant, Note: c.Note})
+		return adjustedJSON(adjusted), err
+	case "observed":
+		return lookUp[*outcomes](&observed, c.Client).json(), nil
+	case "warnings":
+		return object{"lines": logged.all()}, nil
+	case "addressKey":
+		countBy := quorate.ByAddress(quorate.AddressOptions{Logger: logger})
+		return object{"key": countBy(&http.Request{RemoteAddr: c.Address}).ClientID}, nil
+	case "close":
+		if !c.Wait {
+			client.Close()
+			return object{}, nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
+		defer cancel()
+		return object{}, client.Shutdown(ctx)
 	case "events":
 		for batch, err := range client.Events(ctx, c.Namespace, c.After) {
 			if err != nil || len(batch.Events) > 0 {
@@ -127,7 +158,7 @@ func run(ctx context.Context, c call) (object, error) {
 			}
 		}
 	case "cancel":
-		if cancel := load[context.CancelFunc](&cancels, c.Call); cancel != nil {
+		if cancel := lookUp[context.CancelFunc](&cancels, c.Call); cancel != nil {
 			cancel()
 		}
 		return object{}, nil
@@ -151,6 +182,20 @@ func (c call) request() quorate.Request {
 	}
 }
 
+func check(ctx context.Context, client *quorate.Client, c call) (quorate.Decision, error) {
+	if c.DeadlineMs == nil {
+		return client.Check(ctx, c.request())
+	}
+	deadline := time.Now().Add(time.Duration(*c.DeadlineMs * float64(time.Millisecond)))
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	decision, err := client.Check(ctx, c.request())
+	if errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
+		err = fmt.Errorf("%w: %w", errCallersDeadline, err)
+	}
+	return decision, err
+}
+
 func settle(reservation *quorate.Reservation, c call) (object, error) {
 	if c.Hits != nil {
 		reservation.Add(*c.Hits)
@@ -159,96 +204,10 @@ func settle(reservation *quorate.Reservation, c call) (object, error) {
 		reservation.AddCost(unit, cost)
 	}
 	settlement, err := reservation.Settle()
+	if c.Quietly {
+		return object{}, nil
+	}
 	return settlementJSON(settlement), err
 }
 
-func each[T any](values []T, toJSON func(T) object) (objects []object) {
-	for _, value := range values {
-		objects = append(objects, toJSON(value))
-	}
-	return objects
-}
-
 func milliseconds(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-
-func unixOrNil(t time.Time) any {
-	if t.IsZero() {
-		return nil
-	}
-	return t.Unix()
-}
-
-func decisionJSON(d quorate.Decision) object {
-	header, headers := http.Header{}, object{}
-	d.SetHeaders(header)
-	for name := range header {
-		headers[strings.ToLower(name)] = header.Get(name)
-	}
-	result := object{
-		"admitted": d.Admitted, "granted": d.Granted, "limits": each(d.Limits(), limitJSON), "deniedBy": d.DeniedBy,
-		"unavailable": d.Unavailable, "unusedCosts": d.UnusedCosts, "headers": headers,
-		"recorded": d.Recorded, "reason": d.Reason, "repeated": d.Repeated,
-	}
-	if d.RetryAfter > 0 {
-		result["retryAfter"] = d.RetryAfter.Seconds()
-	}
-	if remaining, ok := d.Remaining(""); ok {
-		result["remaining"] = remaining
-	}
-	return result
-}
-
-func limitJSON(l quorate.Limit) object {
-	return object{
-		"policy": l.Policy, "name": l.Name, "limit": l.Limit, "remaining": l.Remaining, "resetSeconds": l.ResetSeconds,
-		"resetAt": unixOrNil(l.ResetAt), "used": l.Used, "unit": l.Unit, "soft": l.Soft, "skipped": l.Skipped,
-	}
-}
-
-func settlementJSON(s quorate.Settlement) object {
-	costs := object{}
-	for unit, cost := range s.Costs {
-		costs[unit] = settlementJSON(cost)
-	}
-	return object{"charged": s.Charged, "refunded": s.Refunded, "overdrawn": s.Overdrawn, "costs": costs}
-}
-
-func periodJSON(p quorate.Period) object {
-	return object{
-		"client": p.Client, "name": p.Name, "unit": p.Unit, "start": unixOrNil(p.Start), "end": unixOrNil(p.End),
-		"limit": p.Limit, "granted": p.Granted, "used": p.Used, "reserved": p.Reserved, "overage": p.Overage,
-		"remaining": p.Remaining(), "final": p.Final,
-		"planLimit": p.PlanLimit, "keys": p.Keys, "soft": p.Soft, "retired": p.Retired,
-	}
-}
-
-func eventJSON(e quorate.Event) object {
-	return object{
-		"id": e.ID, "policy": e.Policy, "threshold": e.Threshold, "denied": e.Denied, "period": periodJSON(e.Period),
-	}
-}
-
-func errorJSON(err error) object {
-	var (
-		refused     *quorate.RefusedError
-		unavailable *quorate.UnavailableError
-		denied      *quorate.DeniedError
-		missed      *quorate.MissedEventsError
-	)
-	result := object{"kind": "other", "message": err.Error(), "code": quorate.ErrorCode(err)}
-	switch {
-	case errors.Is(err, context.Canceled):
-		result["kind"] = "cancelled"
-	case errors.Is(err, quorate.ErrInvalid):
-		result["kind"] = "invalid"
-	case errors.As(err, &refused):
-		result["kind"], result["status"] = "refused", refused.Status
-	case errors.As(err, &unavailable):
-		result["kind"], result["mayHaveHappened"] = "unavailable", unavailable.MayHaveHappened
-	case errors.As(err, &denied):
-		result["kind"], result["decision"] = "denied", decisionJSON(denied.Decision)
-	case errors.As(err, &missed):
-		result["kind"], result["oldest"] = "missedEvents", missed.Oldest
-	}
-	return result
-}

@@ -1,0 +1,116 @@
+package quorate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"strconv"
+	"time"
+)
+
+const answerBytesMax = 16 << 20
+
+// An outgoing is one HTTP request to one node.
+type outgoing struct {
+	path     string
+	body     []byte // nil for a GET
+	lane     lane
+	mayWait  bool      // the node may keep it waiting, so silence says nothing about the node
+	isProbe  bool      // it asks only whether the cluster decides
+	answerBy time.Time // announced to the node, unless it is zero
+
+	// onConnection, if set, runs once a connection is ready, and may still fill the body.
+	onConnection func()
+}
+
+// exchange sends a request and decodes the response. Its errors are [*UnavailableError]s.
+func (n *node) exchange(ctx context.Context, out outgoing) (*answer, error) {
+	a, err := n.roundTrip(ctx, out)
+	if err != nil {
+		return nil, err
+	}
+	// An error may come from a proxy, so its body need not be JSON.
+	if err := a.decode(); err != nil && a.Status == http.StatusOK {
+		return nil, n.failure(true, errUnreadable)
+	}
+	return a, nil
+}
+
+// roundTrip uses no http.Client, so it follows no redirect. net/http sends a POST again only if
+// none of it was written, so nothing is charged twice.
+func (n *node) roundTrip(ctx context.Context, out outgoing) (*answer, error) {
+	mayHaveArrived := false
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { mayHaveArrived = false },
+		GotConn: func(httptrace.GotConnInfo) {
+			mayHaveArrived = true
+			if out.onConnection != nil {
+				out.onConnection()
+			}
+		},
+	})
+	now := time.Now()
+	request, err := n.newRequest(ctx, out, now)
+	if err != nil {
+		return nil, n.failure(false, err)
+	}
+
+	if !out.mayWait {
+		n.expectResponse(now)
+	}
+	response, err := n.transport(out.lane, now).RoundTrip(request)
+	if err == nil || ctx.Err() == nil && !isTimeout(err) {
+		n.endSilence()
+	}
+	if err != nil {
+		return nil, n.failure(mayHaveArrived, cmp.Or(ctx.Err(), err))
+	}
+	defer response.Body.Close()
+
+	// The buffer is sized in advance, because it is the largest allocation of a check.
+	body := bytes.NewBuffer(make([]byte, 0, min(response.ContentLength, answerBytesMax)+bytes.MinRead))
+	if _, err := body.ReadFrom(io.LimitReader(response.Body, answerBytesMax)); err != nil {
+		return nil, n.failure(true, cmp.Or(ctx.Err(), err))
+	}
+	return newAnswer(response, body.Bytes()), nil
+}
+
+func (n *node) newRequest(ctx context.Context, out outgoing, now time.Time) (*http.Request, error) {
+	method := http.MethodPost
+	if out.body == nil {
+		method = http.MethodGet
+	}
+	request, err := http.NewRequestWithContext(ctx, method, n.url.Scheme+"://"+n.address+out.path, bytes.NewReader(out.body))
+	if err != nil {
+		return nil, err
+	}
+	request.Host = n.url.Host
+	request.Header.Set("Content-Type", "application/json")
+	if authorization := n.credentials.authorization.Load(); authorization != nil {
+		request.Header.Set("Authorization", *authorization)
+	}
+	if !out.answerBy.IsZero() {
+		left := max(out.answerBy.Sub(now).Round(time.Millisecond), time.Millisecond)
+		request.Header.Set("Quorate-Timeout", strconv.FormatInt(left.Milliseconds(), 10)+"ms")
+	}
+	if out.isProbe {
+		request.Header.Set("Quorate-Probe", "true")
+	}
+	n.tracing.inject(ctx, request.Header)
+	return request, nil
+}
+
+func (n *node) failure(mayHaveHappened bool, err error) error {
+	return &UnavailableError{MayHaveHappened: mayHaveHappened, Err: fmt.Errorf("%s: %w", n.address, err)}
+}
+
+func isTimeout(err error) bool {
+	var netErr net.Error
+	return errors.As(err, &netErr) && netErr.Timeout()
+}

@@ -1,0 +1,82 @@
+package quorate
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// fairTime is the least time in which a healthy node can be expected to answer.
+	fairTime = 100 * time.Millisecond
+	// nodeTimeout is how long a node waits for a decision, unless a request announces less.
+	nodeTimeout = 3 * time.Second
+	// returnTripMax is the time that an announced timeout leaves for the answer to arrive.
+	returnTripMax = 50 * time.Millisecond
+)
+
+// A schedule divides the time of a call among its attempts.
+type schedule struct {
+	start      time.Time
+	waitEnd    time.Time // until then a node may keep the call waiting
+	ownEnd     time.Time // by the client's timeout
+	end        time.Time // ownEnd, or the caller's deadline if that is earlier
+	repeatable bool
+}
+
+func newSchedule(ctx context.Context, call *call, timeout time.Duration) schedule {
+	if call.timeout > 0 {
+		timeout = min(timeout, call.timeout)
+	}
+	s := schedule{start: time.Now(), repeatable: call.repeatable}
+	s.waitEnd = s.start.Add(call.wait)
+	s.ownEnd = s.waitEnd.Add(timeout)
+	s.end = s.ownEnd
+	if deadline, ok := ctx.Deadline(); ok && deadline.Before(s.end) {
+		s.end = s.start.Add(deadline.Sub(s.start)) // on the monotonic clock, like the other times
+	}
+	return s
+}
+
+func (s *schedule) waitLeft(now time.Time) time.Duration { return max(s.waitEnd.Sub(now), 0) }
+
+// patience returns how long an attempt may take in a call that lasts until end.
+func (s *schedule) patience(now, end time.Time) time.Duration {
+	left := end.Sub(now)
+	if !s.repeatable {
+		return left
+	}
+	// The other half of the time is for the next node.
+	wait := s.waitLeft(now)
+	return min(left, wait+max((left-wait)/2, fairTime))
+}
+
+// answerBy returns by when a node should answer a check, or zero if it does so anyway. It ignores
+// the caller's deadline, with which a caller could make a policy fail open.
+func (s *schedule) answerBy(now time.Time) time.Time {
+	patience := s.patience(now, s.ownEnd)
+	announced := patience - min(returnTripMax, patience/10)
+	if announced >= nodeTimeout {
+		return time.Time{}
+	}
+	return now.Add(announced)
+}
+
+// isPastCallersDeadline reports whether the caller's deadline, not the client's timeout, has passed.
+func (s *schedule) isPastCallersDeadline(now time.Time) bool {
+	return s.end.Before(s.ownEnd) && !now.Before(s.end)
+}
+
+// isUnfair reports whether the caller's deadline has ended the call before the nodes had a fair chance.
+func (s *schedule) isUnfair(ctx context.Context, now time.Time) bool {
+	hasEnded := ctx.Err() == context.DeadlineExceeded || s.isPastCallersDeadline(now)
+	return hasEnded && s.end.Before(s.ownEnd) && s.end.Sub(s.start) < fairTime
+}
+
+// sleep waits until d has passed or ctx has ended, and reports whether ctx is still alive.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
