@@ -1,7 +1,7 @@
 import type { Caller } from "./caller.js";
-import { CALL_OPTIONS, descriptorEntries, duration, invalid, known, text } from "./encoding.js";
-import { MissedEventsError } from "./errors.js";
-import { codeOf, get, read } from "./messages.js";
+import { CALL_OPTIONS, descriptorEntries, duration, invalid, known, text, whole } from "./encoding.js";
+import { InvalidArgumentError, MissedEventsError } from "./errors.js";
+import { codeOf, get, post, read } from "./messages.js";
 import type { CallOptions, Descriptor } from "./options.js";
 
 const WAIT_MS = 30_000;
@@ -41,6 +41,39 @@ export interface Period {
  */
 export type Account = Record<string, Period>;
 
+/** A correction of an account: either `grant` or `used`. */
+export type AdjustOptions = CallOptions & {
+  /** The name of the limit. */
+  name: string;
+  /** It counts once for at least 35 days, so use that of the payment or ticket, and repeat the call after an error. */
+  id: string;
+  /** Says why, in at most 256 bytes. Nodes before 0.5 refuse it. */
+  note?: string | undefined;
+} & (
+    | {
+        /** Adds to the limit, or takes from it. On a calendar limit, a grant ends with the period. */
+        grant: number;
+        used?: undefined;
+      }
+    | {
+        /** Sets what is used in the open period. */
+        used: number;
+        grant?: undefined;
+      }
+  );
+
+/** The numbers of a period at one moment. */
+export type Figures = Required<Pick<Period, "limit" | "planLimit" | "granted" | "used" | "reserved">>;
+
+export interface Adjusted {
+  /** The open period now. Undefined only for a repetition whose account was deleted since. */
+  period: Period | undefined;
+  /** The id had already counted. That may have been in this call, if an answer was lost. */
+  repeated: boolean;
+  /** The period just before the id counted. Undefined for an adjustment from before release 0.5. */
+  before: Figures | undefined;
+}
+
 /** A client has used `threshold` percent of a limit. `id` is the same each time the event is read. */
 export interface ThresholdEvent {
   id: string;
@@ -65,20 +98,48 @@ export interface EventsOptions extends CallOptions {
 }
 
 type PeriodBody = Omit<Period, "start" | "end" | "remaining"> & { start: string; end: string | null };
+type AdjustedBody = PeriodBody & { repeated: boolean; before?: Figures };
 type EventData = PeriodBody & Pick<ThresholdEvent, "policy" | "threshold" | "denied">;
 type EventBody = { id: string; type: string; time: string; data: EventData };
 
 /** @internal */
-export async function readAccount(caller: Caller, policy: string, client: Descriptor, options: CallOptions) {
-  if (!/^[^/]+\/[^/]+$/.test(text("policy", policy))) throw invalid("policy", policy, "namespace/name");
+export async function readAccount(caller: Caller, policy: string, client: Descriptor, options: CallOptions): Promise<Account> {
+  const path = accountsPath(policy);
   const keys = descriptorEntries(client).map(({ key, value }): [string, string] => [`key.${key}`, value]);
-  const message = get(`/v1/accounts/${encodeURIComponent(policy).replace("%2F", "/")}?${new URLSearchParams(keys)}`);
-  const reply = await caller.call({ message, isRepeatable: true }, known(options, CALL_OPTIONS));
+  const message = get(`${path}?${new URLSearchParams(keys)}`);
+  const reply = await caller.call({ purpose: "other", message, isRepeatable: true }, known(options, CALL_OPTIONS));
   const periods = read(reply, (body: { periods: PeriodBody[] }) => body.periods.map(toPeriod));
   // Without all keys, the node lists several clients, and no adjustments.
   if (!reply.body?.adjustments) throw invalid("client", client, "all countBy keys of the policy");
   // The first page has all periods of this client. Retired ones with further keys belong to others.
   return byName(periods.filter((period) => Object.keys(period.client).length <= keys.length));
+}
+
+/** @internal */
+export async function adjustAccount(caller: Caller, policy: string, client: Descriptor, options: AdjustOptions): Promise<Adjusted> {
+  const { name, id, note, grant, used } = known(options, ["name", "id", "note", "grant", "used", ...CALL_OPTIONS]);
+  if ((grant === undefined) === (used === undefined)) {
+    throw new InvalidArgumentError("options: has both or neither of grant and used; give one");
+  }
+  const message = post(`${accountsPath(policy)}:adjust`, {
+    id: text("id", id),
+    client: Object.fromEntries(descriptorEntries(client).map(({ key, value }) => [key, value])),
+    name: text("name", name),
+    grant: grant === undefined ? undefined : whole("grant", grant, Number.MIN_SAFE_INTEGER),
+    used: used === undefined ? undefined : whole("used", used),
+    note: note === undefined ? undefined : text("note", note),
+  });
+  const reply = await caller.call({ purpose: "other", message, isRepeatable: true }, options);
+  return read(reply, ({ repeated, before, ...period }: AdjustedBody) => ({
+    period: period.name === undefined ? undefined : toPeriod(period),
+    repeated,
+    before,
+  }));
+}
+
+function accountsPath(policy: string): string {
+  if (!/^[^/]+\/[^/]+$/.test(text("policy", policy))) throw invalid("policy", policy, "namespace/name");
+  return `/v1/accounts/${encodeURIComponent(policy).replace("%2F", "/")}`;
 }
 
 function byName(periods: Period[]): Account {
@@ -90,12 +151,14 @@ function byName(periods: Period[]): Account {
 /** @internal */
 export async function* readEvents(caller: Caller, namespace: string, options: EventsOptions) {
   if (!/^[^/]+$/.test(text("namespace", namespace))) throw invalid("namespace", namespace, "a name without a slash");
-  for (let cursor = text("after", known(options, ["after", ...CALL_OPTIONS]).after ?? ""); ; ) {
+  let cursor = text("after", known(options, ["after", ...CALL_OPTIONS]).after ?? "");
+  for (;;) {
     const path = `/v1/events/${encodeURIComponent(namespace)}?after=${encodeURIComponent(cursor)}`;
     const message = (waitMs: number) => get(`${path}&wait=${duration(waitMs)}`, "waiting");
-    const reply = await caller.call({ message, isRepeatable: true, waitMs: WAIT_MS }, options);
-    if (reply.status === 410 && typeof reply.body?.next === "string")
+    const reply = await caller.call({ purpose: "poll", message, isRepeatable: true, waitMs: WAIT_MS }, options);
+    if (reply.status === 410 && typeof reply.body?.next === "string") {
       throw new MissedEventsError(reply.body.next, codeOf(reply));
+    }
     const batch = read(reply, (body: { events: EventBody[]; next: string }) => ({
       // A type of newer nodes must not stop the reader.
       events: body.events.filter(({ type }) => type === THRESHOLD_REACHED).map(toEvent),

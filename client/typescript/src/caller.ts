@@ -1,129 +1,111 @@
-// Sends a message to one node after the other until one answers, for as long as that cannot charge twice.
+// Runs the calls of one client, and ends them when their signal is aborted, an outage is known, or the client closes.
 
+import { Call, type CallSpec, type Cluster, FAIR_TIME_MS } from "./call.js";
+import { Credentials } from "./credentials.js";
 import { DAY_MS, invalid, whole } from "./encoding.js";
-import { AbortError, UnavailableError } from "./errors.js";
-import { type Cancel, codeOf, type Done, type Message, type Outcome, type Reply, reasonOf } from "./messages.js";
-import { type Node, Nodes } from "./nodes.js";
+import type { Reply } from "./messages.js";
+import { Nodes } from "./nodes.js";
 import type { CallOptions, ClientOptions } from "./options.js";
-import { poolSettings } from "./pool.js";
-
-/** The pause after all nodes have failed. It doubles with each round. */
-const PAUSE_MIN_MS = 10;
-const PAUSE_MAX_MS = 500;
-/** A node has at least this long to connect or answer before the next one is asked. */
-const PATIENCE_MIN_MS = 100;
-/** Nodes remember an `id` for a minute, and would charge a later repetition again. */
-const REPEAT_MAX_MS = 50_000;
-
-/**
- * A repeatable message has its effect once, however often it arrives. A node may hold its answer for `waitMs`. Then
- * `message` is a function of the wait that is left, because a node that waited longer would count as unavailable.
- */
-type Call = { message: Message | ((waitMs: number) => Message); isRepeatable: boolean; waitMs?: number };
+import { Outage } from "./outage.js";
+import { parseUrls } from "./urls.js";
+import type { Warnings } from "./warnings.js";
 
 export class Caller {
-  readonly #options: { timeoutMs: number; combine: boolean; preferLeader: boolean };
-  readonly #nodes: Nodes;
-  /** Each function ends the current attempt or pause of a call with this signal. */
-  readonly #interruptions = new Map<AbortSignal | undefined, Set<() => void>>();
-  /** The one listener for all calls with a signal, because adding a listener takes longer the more there are. */
-  readonly #onAbort = ({ target }: Event) => {
-    for (const interrupt of this.#interruptions.get(target as AbortSignal) ?? []) interrupt();
-  };
-  #isClosed = false;
+  readonly #cluster: Cluster;
+  readonly #running = new Set<Call>();
+  readonly #runningBySignal = new Map<AbortSignal, Set<Call>>();
+  #state: "open" | "draining" | "closed" = "open";
+  /** Set once `shutdown` has begun. */
+  #shutdown: Promise<void> | undefined;
+  #onClosed: (() => void) | undefined;
 
-  constructor(urls: readonly string[], options: ClientOptions) {
+  constructor(urls: readonly string[], options: ClientOptions, warnings: Warnings) {
     const { timeoutMs = 5000, combine = true, preferLeader = true } = options;
-    this.#options = { timeoutMs: whole("timeoutMs", timeoutMs, 1, DAY_MS), combine, preferLeader };
-    this.#nodes = new Nodes(urls, poolSettings(options, Math.max(timeoutMs / 3, PATIENCE_MIN_MS)));
+    whole("timeoutMs", timeoutMs, 1, DAY_MS);
+    const credentials = new Credentials(options, warnings);
+    const connectMs = Math.max(timeoutMs / 3, FAIR_TIME_MS);
+    // The nodes may have a new CA.
+    const onHandshakeError = () => void credentials.reload();
+    const nodes = new Nodes(parseUrls(urls), { credentials, connectMs, onHandshakeError }, preferLeader);
+    const outage = new Outage({ nodes, credentials, warnings, timeoutMs, onKnown: (now) => this.#release(now) });
+    this.#cluster = { nodes, outage, credentials, timeoutMs, combine };
   }
 
   /** Returns the first reply that is not a failure, or rejects with an `UnavailableError` or an `AbortError`. */
-  async call(call: Call, { signal, timeoutMs }: CallOptions): Promise<Reply> {
+  async call(spec: CallSpec, { signal, timeoutMs }: CallOptions): Promise<Reply> {
     if (signal && !(signal instanceof AbortSignal)) throw invalid("signal", signal, "an AbortSignal");
-    const waitEnd = performance.now() + (call.waitMs ?? 0);
-    let deadline = waitEnd + whole("timeoutMs", timeoutMs ?? this.#options.timeoutMs, 1, DAY_MS);
-    let tried: Node[] = [];
-    let reason: string | undefined;
-    let code: string | undefined;
-    let mayHaveHappened = false;
-    for (let pauseMs = PAUSE_MIN_MS; ; ) {
-      if (this.#isClosed || signal?.aborted)
-        throw new AbortError(signal?.reason ?? "the client is closed", mayHaveHappened);
-      const now = performance.now();
-      const leftMs = deadline - now;
-      if (leftMs <= 0 || (mayHaveHappened && !call.isRepeatable))
-        throw new UnavailableError(reason ?? "the timeout is too short", mayHaveHappened, code);
-      const node = this.#nodes.next(tried);
-      if (!node) {
-        await this.#within(Math.min(pauseMs, leftMs), signal, () => () => false);
-        pauseMs = Math.min(pauseMs * 2, PAUSE_MAX_MS);
-        tried = [];
-        continue;
-      }
-      const waitMs = Math.max(Math.ceil(waitEnd - now), 0);
-      const message = typeof call.message === "function" ? call.message(waitMs) : call.message;
-      // A message that can be repeated leaves half of its time for the next node.
-      const patienceMs = call.isRepeatable ? waitMs + Math.max((leftMs - waitMs) / 2, PATIENCE_MIN_MS) : leftMs;
-      const sender = this.#options.combine && message.path === "/v1/check" ? node.combiner : node.lanes[message.lane];
-      const outcome = await this.#within(Math.min(patienceMs, leftMs), signal, (done) => sender.send(message, done));
-      if ("status" in outcome && isAnswer(outcome)) {
-        if (outcome.role === "leader" && this.#options.preferLeader) this.#nodes.leader = node;
-        if (outcome.role === "follower" && this.#nodes.leader === node) this.#nodes.leader = undefined;
-        return outcome;
-      }
-      // A late abort counts as a failure, or impatient callers would never leave a frozen node.
-      if (!signal?.aborted || performance.now() - now >= waitMs + PATIENCE_MIN_MS) this.#nodes.avoid(node);
-      tried.push(node);
-      // An attempt that the deadline has ended before it was sent would hide why the earlier ones failed.
-      const isCutShort = "failure" in outcome && !outcome.mayHaveArrived && performance.now() >= deadline;
-      if (reason === undefined || !isCutShort)
-        reason = `${node.name}: ${"failure" in outcome ? outcome.failure : `status ${outcome.status}: ${reasonOf(outcome)}`}`;
-      if ("status" in outcome || outcome.mayHaveArrived) {
-        const next = "status" in outcome ? codeOf(outcome) : undefined;
-        code = mayHaveHappened ? commonCode(code, next) : next;
-        mayHaveHappened = true;
-      }
-      if (mayHaveHappened) deadline = Math.min(deadline, now + waitMs + REPEAT_MAX_MS);
+    const call = new Call(this.#cluster, spec, this.#timeoutMs(timeoutMs), signal);
+    if (this.#state === "closed" || (this.#state === "draining" && spec.purpose !== "upkeep")) call.close();
+    this.#running.add(call);
+    if (signal) this.#listen(signal, call);
+    try {
+      return await call.run();
+    } finally {
+      this.#running.delete(call);
+      if (signal) this.#stopListening(signal, call);
+      if (this.#state === "draining") this.#closeIfIdle();
     }
   }
 
   close(): void {
-    this.#isClosed = true;
-    for (const interruptions of this.#interruptions.values()) for (const interrupt of interruptions) interrupt();
-    for (const pool of this.#nodes.all.flatMap((node) => Object.values(node.lanes))) pool.agent.destroy();
+    this.#state = "closed";
+    this.#cluster.outage.close();
+    for (const call of this.#running) call.close();
+    this.#cluster.nodes.close();
+    this.#onClosed?.();
   }
 
-  /** Starts something, and cancels it after `ms`, when `signal` is aborted, or when the client is closed. */
-  #within(ms: number, signal: AbortSignal | undefined, start: (done: Done) => Cancel): Promise<Outcome> {
-    return new Promise((resolve) => {
-      const interruptions = this.#interruptions.get(signal) ?? new Set();
-      const done: Done = (outcome) => {
-        clearTimeout(timer);
-        resolve(outcome);
-        interruptions.delete(interrupt);
-        if (interruptions.size > 0) return;
-        this.#interruptions.delete(signal);
-        signal?.removeEventListener("abort", this.#onAbort);
-      };
-      const cancel = start(done);
-      const interrupt = () => done({ failure: `no response within ${Math.ceil(ms)} ms`, mayHaveArrived: cancel() });
-      // A timer can fire up to 1 ms early, which would leave time for an attempt that cannot succeed.
-      const timer = setTimeout(interrupt, Math.ceil(ms) + 1);
-      signal?.addEventListener("abort", this.#onAbort);
-      this.#interruptions.set(signal, interruptions.add(interrupt));
+  /** Refuses new calls except upkeep, and closes when none is running or the time is up. */
+  async shutdown(timeoutMs: number | undefined): Promise<void> {
+    const boundMs = this.#timeoutMs(timeoutMs);
+    if (this.#state === "closed") return;
+    this.#state = "draining";
+    this.#shutdown ??= new Promise((resolve) => {
+      this.#onClosed = resolve;
+    });
+    for (const call of this.#running) if (call.spec.purpose === "poll") call.close();
+    this.#closeIfIdle();
+    const timer = setTimeout(() => this.close(), boundMs);
+    await this.#shutdown;
+    clearTimeout(timer);
+  }
+
+  #timeoutMs(own: number | undefined): number {
+    return whole("timeoutMs", own ?? this.#cluster.timeoutMs, 1, DAY_MS);
+  }
+
+  #closeIfIdle(): void {
+    if (this.#running.size > 0) return;
+    // The result of the last call may start another one, such as the refund of an unanswered reservation.
+    setImmediate(() => {
+      if (this.#running.size === 0) this.close();
     });
   }
+
+  #release(now: number): void {
+    for (const call of this.#running) if (call.isReleased(now)) call.interrupt();
+  }
+
+  /** All calls with a signal share one listener, because adding a listener takes longer the more there are. */
+  #listen(signal: AbortSignal, call: Call): void {
+    const calls = this.#runningBySignal.get(signal);
+    if (calls) {
+      calls.add(call);
+    } else {
+      this.#runningBySignal.set(signal, new Set([call]));
+      signal.addEventListener("abort", this.#onAbort);
+    }
+  }
+
+  #stopListening(signal: AbortSignal, call: Call): void {
+    const calls = this.#runningBySignal.get(signal);
+    calls?.delete(call);
+    if (calls?.size) return;
+    this.#runningBySignal.delete(signal);
+    signal.removeEventListener("abort", this.#onAbort);
+  }
+
+  readonly #onAbort = ({ target }: Event) => {
+    for (const call of this.#runningBySignal.get(target as AbortSignal) ?? []) call.interrupt();
+  };
 }
-
-/** The codes which say that a request may have taken effect. */
-const UNCERTAIN_CODES = new Set<string | undefined>(["deadline_exceeded", "outcome_unknown", "internal"]);
-
-/** The code that holds for two attempts. Most codes promise that nothing was changed, but only for their own attempt. */
-function commonCode(earlier: string | undefined, later: string | undefined): string | undefined {
-  if (UNCERTAIN_CODES.has(later)) return later;
-  return UNCERTAIN_CODES.has(earlier) || earlier === later ? earlier : undefined;
-}
-
-/** Whether every node would reply in this way. A 507 means that a share of the cluster's memory is full. */
-const isAnswer = ({ status, body }: Reply) => (status < 300 ? body !== undefined : status < 500 || status === 507);

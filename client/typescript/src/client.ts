@@ -1,76 +1,95 @@
 import { randomUUID } from "node:crypto";
-import { type Account, type EventBatch, type EventsOptions, readAccount, readEvents } from "./accounts.js";
+import {
+  type Account,
+  type Adjusted,
+  type AdjustOptions,
+  adjustAccount,
+  type EventBatch,
+  type EventsOptions,
+  readAccount,
+  readEvents,
+} from "./accounts.js";
+import { type CallSpec, TooHastyError } from "./call.js";
 import { Caller } from "./caller.js";
-import { type Decision, DeniedError, readDecision, readReport } from "./decision.js";
-import { checkBody, choice, DAY_MS, duration, known, whole } from "./encoding.js";
+import { detached } from "./context.js";
+import { type Decision, DeniedError, plainDecision, readDecision, readReport } from "./decision.js";
+import { checkBody, choice, duration, invalid, known, optionalFunction, reservationTerms } from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
-import { post } from "./messages.js";
-import type * as Options from "./options.js";
+import { RemoteHold } from "./hold.js";
+import type { Operation } from "./hook.js";
+import type { Limiter } from "./limiter.js";
+import { CHECK_PATH, type Message, post } from "./messages.js";
+import { Observer } from "./observer.js";
+import type {
+  CallOptions,
+  CheckOptions,
+  ClientOptions,
+  Descriptor,
+  Descriptors,
+  OnUnavailable,
+  ReportOptions,
+  ReserveOptions,
+} from "./options.js";
 import { Reservation, zeros } from "./reservation.js";
-import { warn } from "./warnings.js";
+import { Warnings, warningsByClient } from "./warnings.js";
+
+const OPTIONS: (keyof ClientOptions)[] = [
+  "token",
+  "getToken",
+  "tls",
+  "getTls",
+  "timeoutMs",
+  "onUnavailable",
+  "combine",
+  "preferLeader",
+  "onResult",
+  "logger",
+];
 
 /** A client of one cluster. Create one and share it. While it is idle, it does not keep the process alive. */
-export class Client {
+export class Client implements Limiter {
   readonly #caller: Caller;
-  readonly #onUnavailable: Options.OnUnavailable;
+  readonly #onUnavailable: OnUnavailable;
+  readonly #warnings: Warnings;
+  readonly #observer: Observer;
 
   /** A host in `urls` may be a DNS name with several addresses, each of which is a node. */
-  constructor(urls: string | readonly string[], options: Options.ClientOptions = {}) {
-    known(options, ["token", "tls", "timeoutMs", "onUnavailable", "combine", "preferLeader"]);
-    this.#onUnavailable = choice(options.onUnavailable ?? "deny");
-    this.#caller = new Caller([urls].flat(), options);
+  constructor(urls: string | readonly string[], options: ClientOptions = {}) {
+    const { onUnavailable, onResult, logger } = known(options, OPTIONS);
+    if (logger !== undefined && typeof logger?.warn !== "function") {
+      throw invalid("logger", logger, "an object with a method warn, such as console");
+    }
+    optionalFunction("onResult", onResult);
+    this.#onUnavailable = choice(onUnavailable ?? "deny");
+    this.#warnings = new Warnings(logger);
+    this.#observer = new Observer(onResult, this.#warnings);
+    this.#caller = new Caller([urls].flat(), options, this.#warnings);
+    warningsByClient.set(this, this.#warnings);
   }
 
   /** Charges a request if its limits allow it. A denial is a result, not an error. `hits: 0` only reads. */
-  async check(descriptors: Options.Descriptors, options: Options.CheckOptions = {}): Promise<Decision> {
-    const body = checkBody("check", descriptors, options);
-    const onUnavailable = choice(options.onUnavailable ?? this.#onUnavailable);
-    if (options.exactlyOnce) body.id ||= randomUUID();
-    const onlyReads = body.hits === 0 && !Object.values(body.costs ?? {}).some((cost) => cost > 0);
-    const call = { message: post("/v1/check", body), isRepeatable: Boolean(body.id) || onlyReads };
-    try {
-      return readDecision(await this.#caller.call(call, options), body.hits);
-    } catch (error) {
-      return decideWithoutNodes(error, onUnavailable, body.hits);
-    }
+  check(descriptors: Descriptors, options: CheckOptions = {}): Promise<Decision> {
+    return this.#observe("check", options, () => this.#check(descriptors, options));
   }
 
   /** Charges an estimate, which you settle later. Rejects with a `DeniedError` if too little is left. */
-  async reserve(descriptors: Options.Descriptors, options: Options.ReserveOptions = {}): Promise<Reservation> {
-    const body = checkBody("reserve", descriptors, options);
-    const onUnavailable = choice(options.onUnavailable ?? this.#onUnavailable);
-    const ttlMs = whole("ttlMs", options.ttlMs ?? 60_000, 1000, DAY_MS);
-    const waitMs = whole("waitMs", options.waitMs ?? 0, 0, 60_000);
-    const fields = { id: body.id || randomUUID(), ttl: duration(ttlMs), slots: whole("slots", options.slots ?? 1) };
-    const request = { ttlMs, units: Object.keys(body.costs ?? {}) };
-    const attempt = async (waitMs: number, options: Options.CallOptions) => {
-      const lane = waitMs > 0 ? "waiting" : "ordinary";
-      const message = (leftMs: number) => post("/v1/holds", { ...body, ...fields, wait: duration(leftMs) }, lane);
-      const reply = await this.#caller.call({ message, isRepeatable: true, waitMs }, options);
-      return new Reservation(this.#caller, request, readDecision(reply, body.hits), reply);
-    };
-    return attempt(waitMs, options).catch((error) => {
-      // Repeats the call to find and refund its reservation. A caller with its own id may repeat the call itself.
-      if ((error instanceof UnavailableError || error instanceof AbortError) && error.mayHaveHappened && !options.id) {
-        attempt(0, {})
-          .then((abandoned) => abandoned.settle({ hits: 0, costs: zeros(request.units) }))
-          .catch((cause) => cause instanceof DeniedError || warn("an unanswered reservation may stay charged", cause));
-      }
-      return new Reservation(this.#caller, request, decideWithoutNodes(error, onUnavailable, body.hits));
-    });
+  reserve(descriptors: Descriptors, options: ReserveOptions = {}): Promise<Reservation> {
+    return this.#observe("reserve", options, () => this.#reserve(descriptors, options));
   }
 
   /** Charges what was already spent, once and even beyond the limits. It ignores `onUnavailable`, and rejects. */
-  async report(descriptors: Options.Descriptors, options: Options.ReportOptions = {}): Promise<Decision> {
-    const body = checkBody("report", descriptors, options);
-    body.id ||= randomUUID();
-    const reply = await this.#caller.call({ message: post("/v1/report", body), isRepeatable: true }, options);
-    return readReport(reply, body.hits);
+  report(descriptors: Descriptors, options: ReportOptions = {}): Promise<Decision> {
+    return this.#observe("report", options, () => this.#report(descriptors, options));
   }
 
   /** Reads one client's account. `policy` is `namespace/name`, and `client` has all its `countBy` keys. */
-  account(policy: string, client: Options.Descriptor, options: Options.CallOptions = {}): Promise<Account> {
+  account(policy: string, client: Descriptor, options: CallOptions = {}): Promise<Account> {
     return readAccount(this.#caller, policy, client, options);
+  }
+
+  /** Corrects one limit of a client's account, and creates the account if necessary. Each `id` counts once. */
+  adjust(policy: string, client: Descriptor, options: AdjustOptions): Promise<Adjusted> {
+    return adjustAccount(this.#caller, policy, client, options);
   }
 
   /** Yields the events of a namespace in batches, until you leave the loop, abort `signal`, or no node answers. */
@@ -82,13 +101,118 @@ export class Client {
   close(): void {
     this.#caller.close();
   }
+
+  /**
+   * Waits for the running calls, by default for at most the client's `timeoutMs`, and then closes the client. Until
+   * then, it accepts settlements but no other new calls.
+   */
+  async shutdown(options: Pick<CallOptions, "timeoutMs"> = {}): Promise<void> {
+    await this.#caller.shutdown(known(options, ["timeoutMs"]).timeoutMs);
+  }
+
+  async #observe<Result extends Decision | Reservation>(
+    operation: Operation,
+    options: ReportOptions,
+    call: () => Promise<Result>,
+  ): Promise<Result> {
+    const startedAt = performance.now();
+    // The options are not validated yet.
+    const domain = typeof options?.domain === "string" ? options.domain : "default";
+    try {
+      const result = await call();
+      this.#observer.decided(operation, domain, startedAt, decisionIn(result));
+      return result;
+    } catch (error) {
+      if (error instanceof DeniedError) this.#observer.decided(operation, domain, startedAt, error.decision);
+      else this.#observer.failed(operation, domain, startedAt, error);
+      throw error;
+    }
+  }
+
+  async #check(descriptors: Descriptors, options: CheckOptions): Promise<Decision> {
+    const body = checkBody("check", descriptors, options);
+    const onUnavailable = choice(options.onUnavailable ?? this.#onUnavailable);
+    if (options.exactlyOnce) body.id ||= randomUUID();
+    const onlyReads = body.hits === 0 && !Object.values(body.costs ?? {}).some((cost) => cost > 0);
+    const spec: CallSpec = {
+      purpose: "check",
+      message: post(CHECK_PATH, body),
+      isRepeatable: Boolean(body.id) || onlyReads,
+      domain: body.domain,
+      failsOpen: onUnavailable === "allow",
+    };
+    try {
+      return readDecision(await this.#caller.call(spec, options), body.hits);
+    } catch (error) {
+      return decideWithoutNodes(error, onUnavailable, body.hits);
+    }
+  }
+
+  async #reserve(descriptors: Descriptors, options: ReserveOptions): Promise<Reservation> {
+    const body = checkBody("reserve", descriptors, options);
+    const onUnavailable = choice(options.onUnavailable ?? this.#onUnavailable);
+    const { ttlMs, waitMs, slots } = reservationTerms(options);
+    const units = Object.keys(body.costs ?? {});
+    const fields = { ...body, id: body.id || randomUUID(), ttl: duration(ttlMs), slots };
+    const message = (leftMs: number) =>
+      post("/v1/holds", { ...fields, wait: duration(leftMs) }, leftMs > 0 ? "waiting" : "ordinary");
+    // This also throws if the body is too long, which must not depend on whether an outage is known.
+    const withoutWait = message(0);
+    const spec: CallSpec = {
+      purpose: "reserve",
+      message: waitMs > 0 ? message : withoutWait,
+      isRepeatable: true,
+      waitMs,
+      domain: body.domain,
+      failsOpen: onUnavailable === "allow",
+    };
+    let decision: Decision;
+    let hold: RemoteHold | undefined;
+    try {
+      const reply = await this.#caller.call(spec, options);
+      decision = readDecision(reply, body.hits);
+      if (decision.admitted && !decision.unavailable) hold = new RemoteHold(this.#caller, this.#warnings, ttlMs, reply);
+    } catch (error) {
+      const mayBeCharged = (error instanceof UnavailableError || error instanceof AbortError) && error.mayHaveHappened;
+      // A caller with its own id may repeat the call itself.
+      if (mayBeCharged && !options.id) void detached(() => this.#refund(withoutWait, ttlMs, units));
+      decision = decideWithoutNodes(error, onUnavailable, body.hits);
+    }
+    if (!decision.admitted) throw new DeniedError(decision);
+    const reservation = new Reservation(decision, hold, units, this.#warnings);
+    hold?.renewFor(reservation);
+    return reservation;
+  }
+
+  /** Repeats an unanswered reservation to find its hold, and settles that with nothing. */
+  async #refund(reservation: Message, ttlMs: number, units: string[]): Promise<void> {
+    try {
+      const message = { ...reservation, isDetached: true };
+      const reply = await this.#caller.call({ purpose: "upkeep", message, isRepeatable: true }, {});
+      const { admitted, unavailable } = readDecision(reply, 0);
+      if (!admitted || unavailable) return;
+      const hold = new RemoteHold(this.#caller, this.#warnings, ttlMs, reply);
+      await hold.settle({ hits: 0, costs: zeros(units) }, {}, { isDetached: true });
+    } catch (error) {
+      this.#warnings.warn("an unanswered reservation may stay charged", error);
+    }
+  }
+
+  async #report(descriptors: Descriptors, options: ReportOptions): Promise<Decision> {
+    const body = checkBody("report", descriptors, options);
+    body.id ||= randomUUID();
+    const message = post("/v1/report", body);
+    const spec: CallSpec = { purpose: "report", message, isRepeatable: true, domain: body.domain };
+    return readReport(await this.#caller.call(spec, options), body.hits);
+  }
+}
+
+function decisionIn(result: Decision | Reservation): Decision {
+  return result instanceof Reservation ? result.decision : result;
 }
 
 /** Returns the decision that `onUnavailable` chooses for an `UnavailableError`. Rethrows all other errors. */
-function decideWithoutNodes(error: unknown, onUnavailable: Options.OnUnavailable, hits: number): Decision {
-  if (!(error instanceof UnavailableError) || onUnavailable === "throw") throw error;
-  const admitted = onUnavailable === "allow";
-  warn(`requests are ${admitted ? "admitted" : "denied"} without a decision`, error.message);
-  const granted = admitted ? Math.max(hits, 0) : 0;
-  return { admitted, granted, limits: [], headers: {}, unusedCosts: [], unavailable: true, error };
+function decideWithoutNodes(error: unknown, onUnavailable: OnUnavailable, hits: number): Decision {
+  if (!(error instanceof UnavailableError) || error instanceof TooHastyError || onUnavailable === "throw") throw error;
+  return { ...plainDecision(onUnavailable === "allow", hits), unavailable: true, error };
 }

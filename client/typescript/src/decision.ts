@@ -1,6 +1,5 @@
 import { QuorateError, type UnavailableError } from "./errors.js";
 import { type Reply, read } from "./messages.js";
-import { warn } from "./warnings.js";
 
 const FORWARDED_HEADERS = ["ratelimit-policy", "ratelimit", "retry-after"];
 
@@ -67,8 +66,11 @@ interface DecisionBody extends Partial<Pick<Decision, "admitted" | "granted" | "
 
 /** @internal */
 export function readDecision(reply: Reply, hits: number, statuses = [200, 429]): Decision {
-  const names = FORWARDED_HEADERS.filter((name) => typeof reply.headers[name] === "string");
-  const headers = Object.fromEntries(names.map((name) => [name, String(reply.headers[name])]));
+  const headers: Record<string, string> = {};
+  for (const name of FORWARDED_HEADERS) {
+    const value = reply.headers[name];
+    if (typeof value === "string") headers[name] = value;
+  }
   const body = reply.body as unknown as DecisionBody;
   const limits = read(reply, () => body.limits.map(toLimit), statuses);
   const left = limits.filter(({ soft, unit }) => !soft && !unit).map(({ remaining }) => remaining);
@@ -90,10 +92,15 @@ export function readReport(reply: Reply, hits: number): Decision {
   // No node denies a report, so a 429 is from a proxy.
   const decision = readDecision(reply, hits, [200]);
   const { recorded = true, reason, repeated = false } = reply.body as unknown as ReportBody;
-  if (!recorded && reason !== "exempt") {
-    warn("a report was not recorded, so it is not billed; check its domain, keys and units", reason);
-  }
   return { ...decision, recorded, repeated, ...(reason && { reason }) };
 }
 
-const toLimit = ({ resetAt, ...limit }: LimitBody) => (resetAt ? { ...limit, resetAt: new Date(resetAt) } : limit);
+/** @internal A decision that no limit has made. */
+export function plainDecision(admitted: boolean, hits: number): Decision {
+  const granted = admitted ? Math.max(hits, 0) : 0;
+  return { admitted, granted, limits: [], headers: {}, unusedCosts: [], unavailable: false };
+}
+
+function toLimit({ resetAt, ...limit }: LimitBody): Limit {
+  return resetAt ? { ...limit, resetAt: new Date(resetAt) } : limit;
+}

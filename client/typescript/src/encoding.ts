@@ -2,13 +2,17 @@
 
 import { inspect } from "node:util";
 import { InvalidArgumentError } from "./errors.js";
-import type { CheckOptions, Descriptor, Descriptors, OnUnavailable } from "./options.js";
+import type { CheckOptions, Descriptor, Descriptors, OnUnavailable, ReserveOptions } from "./options.js";
 
 export const DAY_MS = 86_400_000;
 export const CALL_OPTIONS = ["signal", "timeoutMs"];
-const report = ["domain", "hits", "costs", "id", ...CALL_OPTIONS];
-const decision = [...report, "partial", "limit", "onUnavailable"];
-const OPTIONS = { report, check: [...decision, "exactlyOnce"], reserve: [...decision, "ttlMs", "slots", "waitMs"] };
+const REPORT_OPTIONS = ["domain", "hits", "costs", "id", ...CALL_OPTIONS];
+const DECISION_OPTIONS = [...REPORT_OPTIONS, "partial", "limit", "onUnavailable"];
+const OPTIONS = {
+  report: REPORT_OPTIONS,
+  check: [...DECISION_OPTIONS, "exactlyOnce"],
+  reserve: [...DECISION_OPTIONS, "ttlMs", "slots", "waitMs"],
+};
 
 export function invalid(name: string, value: unknown, wanted: string): InvalidArgumentError {
   const shown = inspect(value, { depth: 0, maxArrayLength: 4, maxStringLength: 64 });
@@ -24,6 +28,13 @@ export function text(name: string, value: unknown): string {
 export function whole(name: string, value: number, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
   throw invalid(name, value, `a whole number from ${min} to ${max}`);
+}
+
+/** Returns whether the option is set. The message omits the value, which may be a token given in the wrong place. */
+export function optionalFunction<T>(name: string, value: T | undefined): value is T {
+  if (value === undefined || value === null) return false;
+  if (typeof value === "function") return true;
+  throw new InvalidArgumentError(`${name}: is of type ${typeof value}; use a function`);
 }
 
 /** A misspelled choice would otherwise show only in an outage. */
@@ -54,6 +65,14 @@ export function known<T extends object>(options: T, keys: string[], name = "opti
 export function descriptorEntries(descriptor: Descriptor): { key: string; value: string }[] {
   const keys = typeof descriptor === "string" ? { client_id: descriptor } : descriptor;
   return entries("descriptor", keys).map(([key, value]) => ({ key, value: text(key, value) }));
+}
+
+export function reservationTerms(options: ReserveOptions): { ttlMs: number; waitMs: number; slots: number } {
+  return {
+    ttlMs: whole("ttlMs", options.ttlMs ?? 60_000, 1000, DAY_MS),
+    waitMs: whole("waitMs", options.waitMs ?? 0, 0, 60_000),
+    slots: whole("slots", options.slots ?? 1),
+  };
 }
 
 /** The body that checks, reservations and reports share. `JSON.stringify` omits its undefined fields. */

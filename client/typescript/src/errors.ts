@@ -50,10 +50,20 @@ export class UnavailableError extends QuorateError {
 export class AbortError extends QuorateError {
   override name = "AbortError";
   readonly mayHaveHappened: boolean;
-  constructor(cause: unknown, mayHaveHappened: boolean) {
+  /** True if the client was closed, and false if the signal was aborted. */
+  readonly clientClosed?: boolean;
+  constructor(cause: unknown, mayHaveHappened: boolean, clientClosed = false) {
     super(`the call was cancelled, and ${effect(mayHaveHappened)}: ${String(cause)}`, { cause });
     this.mayHaveHappened = mayHaveHappened;
+    this.clientClosed = clientClosed;
   }
 }
 
-const effect = (isPossible: boolean) => `the request ${isPossible ? "may have taken" : "did not take"} effect`;
+/** `getToken` or `getTls` has never returned a valid value. Nothing was sent, and `onUnavailable` does not apply. */
+export class CredentialsError extends QuorateError {
+  override name = "CredentialsError";
+}
+
+function effect(mayHaveHappened: boolean): string {
+  return `the request ${mayHaveHappened ? "may have taken" : "did not take"} effect`;
+}

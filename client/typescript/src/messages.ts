@@ -1,7 +1,23 @@
+// What is sent to a node, and what comes back.
+
 import { InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
 
-/** Each lane has its own requests in flight, so renewals and settlements (`upkeep`) never queue behind checks. */
-export type Lane = "ordinary" | "upkeep" | "waiting";
+export const CHECK_PATH = "/v1/check";
+/** A node may hang up on a body that is too long, which would pass for an outage. No valid check has 1 MiB. */
+const CHECK_BYTES_MAX = 1 << 20;
+const OTHER_BYTES_MAX = 256 << 10;
+
+/** Each lane has its own connections, so that its requests never queue behind those of another lane. */
+export type Lane =
+  | "ordinary"
+  /** Checks that a node has handed back, or that would queue behind checks that it keeps waiting. */
+  | "overflow"
+  /** Renewals and settlements. */
+  | "upkeep"
+  /** Requests that ask the node to wait. */
+  | "waiting"
+  /** Probes and health checks. They do not keep the process alive. */
+  | "background";
 
 export interface Message {
   method: "GET" | "POST";
@@ -10,6 +26,11 @@ export interface Message {
   bytes: number;
   /** Called once a connection is ready, so a combined request omits the checks that were cancelled until then. */
   body(): string;
+  headers?: Readonly<Record<string, string>>;
+  /** When the node should answer at the latest, on the clock of `performance.now()`. */
+  answerBy?: number | undefined;
+  /** It is not sent by one caller for itself, so it must carry nobody's trace context. */
+  isDetached?: boolean;
 }
 
 export interface Reply {
@@ -22,17 +43,28 @@ export interface Reply {
   sentAt: number;
 }
 
-export type Outcome = Reply | { failure: string; mayHaveArrived: boolean };
+/** A request got no response. */
+export interface Failure {
+  /** `"rejected"`: the connection was refused or closed. `"interrupted"`: the call stopped waiting. */
+  kind: "rejected" | "interrupted" | "other";
+  reason: string;
+  mayHaveArrived: boolean;
+}
+
+export type Outcome = Reply | Failure;
 /** Called at most once: never before `send` has returned, and never after `Cancel`. */
 export type Done = (outcome: Outcome) => void;
 /** Gives up on a message, and returns whether it may have arrived. */
 export type Cancel = () => boolean;
 
-/** A node may hang up on a body that is too long, which would pass for an outage. No valid check has 1 MiB. */
+export interface Sender {
+  send(message: Message, done: Done): Cancel;
+}
+
 export function post(path: string, body: object, lane: Lane = "ordinary"): Message {
   const json = JSON.stringify(body);
   const bytes = Buffer.byteLength(json);
-  const bytesMax = path === "/v1/check" ? 1 << 20 : 256 << 10;
+  const bytesMax = path === CHECK_PATH ? CHECK_BYTES_MAX : OTHER_BYTES_MAX;
   if (bytes > bytesMax) throw new InvalidArgumentError(`the request has ${bytes} bytes; give at most ${bytesMax}`);
   return { method: "POST", path, lane, bytes, body: () => json };
 }
@@ -41,13 +73,26 @@ export function get(path: string, lane: Lane = "ordinary"): Message {
   return { method: "GET", path, lane, bytes: path.length, body: () => "" };
 }
 
-export const asObject = (value: unknown) =>
-  typeof value === "object" && value !== null ? (value as Record<string, unknown>) : undefined;
+export function isReply(outcome: Outcome): outcome is Reply {
+  return "status" in outcome;
+}
 
-export const reasonOf = ({ body }: Reply) =>
-  typeof body?.error === "string" ? body.error : "the response gives no reason; check the URL";
+/** Whether the node had no decision, and admitted the request because its policies fail open. */
+export function hasFailedOpen({ status, body }: Reply): boolean {
+  return status === 200 && body?.unavailable === true;
+}
 
-export const codeOf = ({ body }: Reply) => (typeof body?.code === "string" ? body.code : undefined);
+export function asObject(value: unknown): Record<string, unknown> | undefined {
+  return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : undefined;
+}
+
+export function reasonOf({ body }: Reply): string {
+  return typeof body?.error === "string" ? body.error : "the response gives no reason; check the URL";
+}
+
+export function codeOf({ body }: Reply): string | undefined {
+  return typeof body?.code === "string" ? body.code : undefined;
+}
 
 /** Converts the body of a reply with one of `statuses`. If `convert` throws, the reply is not from a node. */
 export function read<Body, Result>(reply: Reply, convert: (body: Body) => Result, statuses = [200]): Result {

@@ -1,60 +1,85 @@
 // Which nodes the URLs lead to, and which of them to ask next.
 
+import type { LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
-import { Combiner } from "./combiner.js";
-import { InvalidArgumentError } from "./errors.js";
-import { Pool, type PoolSettings } from "./pool.js";
+import { isIP } from "node:net";
+import { detached } from "./context.js";
+import { Node } from "./node.js";
+import type { PoolSettings } from "./pool.js";
+import { hostOf } from "./urls.js";
 
 const RESOLVE_EVERY_MS = 5000;
+/** A node that fails may have moved. */
+const RESOLVE_AFTER_FAILURE_MS = 1000;
 const ADDRESSES_MAX = 256;
-/** How long the other nodes are asked first after a node has failed. */
-const AVOID_MS = 5000;
-
-export type Node = ReturnType<typeof createNode>;
-
-function createNode(url: URL, address: string, settings: PoolSettings) {
-  const pool = (connections: number) => new Pool(url, address, settings, connections);
-  const lanes = { ordinary: pool(64), upkeep: pool(64), waiting: pool(1024) };
-  const name = address === hostOf(url) ? url.origin : `${url.origin} (${address})`;
-  return { url, address, name, lanes, combiner: new Combiner(lanes.ordinary), avoidedUntil: 0 };
-}
 
 export class Nodes {
   /** Never empty. A name is one node until it is resolved, so no call waits for that. */
-  all: Node[];
-  /** Is asked first, until it fails or says that it is a follower. */
-  leader: Node | undefined;
+  all: readonly Node[];
   readonly #settings: PoolSettings;
-  /** The URLs that are not being resolved at the moment. */
+  readonly #prefersLeader: boolean;
+  /** Is asked first, until it fails, is overdue, or says that it is a follower. */
+  #leader: Node | undefined;
+  /** The URLs with a name that is not being resolved at the moment. */
   readonly #resolvable: Set<URL>;
-  #resolveAt = 0;
+  #resolvedAt = -Infinity;
   /** Clients that start together should not all begin with the first node. */
   #turn = Math.floor(Math.random() * ADDRESSES_MAX);
 
-  constructor(urls: readonly string[], settings: PoolSettings) {
-    if (urls.length === 0) throw new InvalidArgumentError("urls: is empty; give the URL of at least one node");
+  constructor(urls: readonly URL[], settings: PoolSettings, prefersLeader: boolean) {
     this.#settings = settings;
-    this.#resolvable = new Set(urls.map(parseUrl));
-    this.all = [...this.#resolvable].map((url) => createNode(url, hostOf(url), settings));
+    this.#prefersLeader = prefersLeader;
+    this.#resolvable = new Set(urls.filter((url) => !isIP(hostOf(url))));
+    this.all = urls.map((url) => new Node(url, hostOf(url), settings));
   }
 
-  /** The leader, or else the next node in turn, with avoided nodes last. Undefined if all were tried. */
-  next(tried: readonly Node[]): Node | undefined {
-    const now = performance.now();
-    if (now >= this.#resolveAt) {
-      this.#resolveAt = now + RESOLVE_EVERY_MS;
-      for (const url of this.#resolvable) void this.#resolve(url);
+  /** Returns the best node that is not in `tried`, if there is one, and checks the overdue nodes that it skips. */
+  next(tried: readonly Node[], now: number): Node | undefined {
+    this.#resolveIfOlder(RESOLVE_EVERY_MS, now);
+    if (this.#leader?.isOverdue(now)) this.#leader = undefined;
+    const chosen = this.#leader && !tried.includes(this.#leader) ? this.#leader : this.#choose(tried, now);
+    for (const node of this.all) {
+      if (node !== chosen && node.isOverdue(now)) node.checkHealth(now);
     }
-    const untried = this.all.filter((node) => !tried.includes(node));
-    if (this.leader && untried.includes(this.leader)) return this.leader;
-    const healthy = untried.filter((node) => node.avoidedUntil <= now);
-    const candidates = healthy.length > 0 ? healthy : untried;
-    return candidates[this.#turn++ % candidates.length];
+    return chosen;
   }
 
-  avoid(node: Node): void {
-    node.avoidedUntil = performance.now() + AVOID_MS;
-    if (this.leader === node) this.leader = undefined;
+  /** Records the header `Quorate-Role` of an answer. */
+  answered(node: Node, role: unknown): void {
+    // A late answer can come from an address that the name has lost.
+    if (role === "leader" && this.#prefersLeader && this.all.includes(node)) this.#leader = node;
+    if (role === "follower" && this.#leader === node) this.#leader = undefined;
+  }
+
+  failed(node: Node, now: number): void {
+    node.failedAt = now;
+    if (this.#leader === node) this.#leader = undefined;
+    this.resolveSoon(now);
+  }
+
+  /** Resolves the names, but at most once a second. */
+  resolveSoon(now: number): void {
+    this.#resolveIfOlder(RESOLVE_AFTER_FAILURE_MS, now);
+  }
+
+  close(): void {
+    for (const node of this.all) node.close();
+  }
+
+  /** Healthy nodes take turns. Then comes the one whose failure is oldest, and then the one that fell silent last. */
+  #choose(tried: readonly Node[], now: number): Node | undefined {
+    const untried = this.all.filter((node) => !tried.includes(node));
+    const healthy = untried.filter((node) => node.isHealthy(now));
+    if (healthy.length > 0) return healthy[this.#turn++ % healthy.length];
+    const responsive = untried.filter((node) => !node.isOverdue(now));
+    if (responsive.length > 0) return responsive.sort((a, b) => a.failedAt - b.failedAt)[0];
+    return untried.sort((a, b) => b.silentSince - a.silentSince)[0];
+  }
+
+  #resolveIfOlder(ageMs: number, now: number): void {
+    if (now - this.#resolvedAt < ageMs) return;
+    this.#resolvedAt = now;
+    for (const url of this.#resolvable) void detached(() => this.#resolve(url));
   }
 
   /** Updates the nodes of a URL. If its name does not resolve they stay, because they may still work. */
@@ -63,24 +88,29 @@ export class Nodes {
     const found = await lookup(hostOf(url), { all: true }).catch(() => []);
     this.#resolvable.add(url);
     if (found.length === 0) return;
+    const before = this.all.filter((node) => node.url === url);
     // A name with one address in each family, such as localhost, is a single node.
     const isSingle = new Set(found.map(({ family }) => family)).size === found.length;
-    const addresses = isSingle ? [hostOf(url)] : found.slice(0, ADDRESSES_MAX).map(({ address }) => address);
-    const known = new Map(this.all.filter((node) => node.url === url).map((node) => [node.address, node]));
-    const current = addresses.map((address) => known.get(address) ?? createNode(url, address, this.#settings));
-    this.all = [...this.all.filter((node) => node.url !== url), ...current];
+    const after = isSingle
+      ? [this.#nodeAt(url, hostOf(url), found, before)]
+      : found.slice(0, ADDRESSES_MAX).map((each) => this.#nodeAt(url, each.address, [each], before));
+    this.all = [...this.all.filter((node) => node.url !== url), ...after];
+    for (const gone of before.filter((node) => !after.includes(node))) {
+      gone.retire();
+      if (this.#leader === gone) this.#leader = undefined;
+    }
+  }
+
+  /** Returns the known node with these addresses, or a new one. So no connection stays at a former address. */
+  #nodeAt(url: URL, host: string, addresses: LookupAddress[], known: Node[]): Node {
+    const matches = (node: Node) =>
+      node.addresses ? identity(node.addresses) === identity(addresses) : host === hostOf(url);
+    const node = known.find(matches) ?? new Node(url, host, this.#settings);
+    node.addresses = addresses;
+    return node;
   }
 }
 
-function parseUrl(text: string, index: number): URL {
-  // The message omits the URL, which may contain a password.
-  const wrong = (fault: string) => new InvalidArgumentError(`urls[${index}]: ${fault}; use only http[s]://HOST:PORT`);
-  if (!/^\s*https?:\/\//i.test(text)) throw wrong("does not begin with http:// or https://");
-  if (!URL.canParse(text)) throw wrong("has no valid host and port");
-  const url = new URL(text);
-  if (url.href === `${url.origin}/`) return url;
-  throw wrong(url.username || url.password ? "has a user or password" : "has a path, query or fragment");
+function identity(addresses: LookupAddress[]): string {
+  return String(addresses.map(({ address }) => address).sort());
 }
-
-/** The host without the brackets of an IPv6 address. */
-const hostOf = (url: URL) => url.hostname.replace(/^\[|\]$/g, "");

@@ -1,3 +1,7 @@
+import type { CallResult } from "./hook.js";
+
+export type Awaitable<T> = T | Promise<T>;
+
 /** A client id, which is short for `{ client_id: id }`, or descriptor keys with their values. */
 export type Descriptor = string | Readonly<Record<string, string>>;
 export type Descriptors = Descriptor | readonly Descriptor[];
@@ -7,7 +11,14 @@ export type OnUnavailable = "deny" | "allow" | "throw";
 
 export interface ClientOptions {
   token?: string | undefined;
+  /**
+   * Instead of `token`, for one that changes. While the client is in use, it calls this once a second, and after a
+   * node has refused the token. If that fails, it keeps the last good token.
+   */
+  getToken?: (() => Awaitable<string>) | undefined;
   tls?: TlsOptions | undefined;
+  /** Instead of `tls`, for certificates that change. It is called like `getToken`, and after a failed handshake. */
+  getTls?: (() => Awaitable<TlsOptions>) | undefined;
   /** How long a call may take, with all its attempts. Default: 5000. */
   timeoutMs?: number | undefined;
   /** Default: `"deny"`. */
@@ -16,6 +27,17 @@ export interface ClientOptions {
   combine?: boolean | undefined;
   /** Whether requests go to the leader once it is known. Otherwise the nodes take turns. Default: `true`. */
   preferLeader?: boolean | undefined;
+  /** Called once for each finished check, reservation and report. If it throws, the result stays the same. */
+  onResult?: ((result: CallResult) => void) | undefined;
+  /** Default: process warnings with the name `QuorateWarning`. */
+  logger?: Logger | undefined;
+}
+
+/** `console`, and the loggers of Pino and Winston, have this shape. */
+export interface Logger {
+  warn(message: string): void;
+  /** For the end of an outage. Default: `warn`. */
+  info?(message: string): void;
 }
 
 /** Certificates and keys are PEM text, not paths. `cert` and `key` are for mutual TLS. */
@@ -31,6 +53,7 @@ export interface TlsOptions {
 export interface CallOptions {
   /** Cancels the call, which then rejects with an `AbortError`, whatever `onUnavailable` says. */
   signal?: AbortSignal | undefined;
+  /** Replaces the client's. Below 100 ms, it rejects instead of failing open, unless the nodes are known to be down. */
   timeoutMs?: number | undefined;
 }
 

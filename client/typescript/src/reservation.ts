@@ -1,14 +1,8 @@
-import type { Caller } from "./caller.js";
-import { type Decision, DeniedError } from "./decision.js";
-import { CALL_OPTIONS, duration, entries, known, text, whole } from "./encoding.js";
-import { InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
-import { post, type Reply, read } from "./messages.js";
+import type { Decision } from "./decision.js";
+import { CALL_OPTIONS, entries, known, text, whole } from "./encoding.js";
+import { InvalidArgumentError, RefusedError } from "./errors.js";
 import type { CallOptions, Usage } from "./options.js";
-import { warn } from "./warnings.js";
-
-const RENEW_EVERY_MIN_MS = 200;
-const RENEW_TIMEOUT_MIN_MS = 333;
-const RENEW_TIMEOUT_MAX_MS = 5000;
+import type { Warnings } from "./warnings.js";
 
 /** What a reservation cost in the end, in hits or in one unit. `overdrawn` was charged beyond the limits. */
 export interface Settled {
@@ -23,7 +17,10 @@ export interface Settlement extends Settled {
   unusedCosts: string[];
 }
 
-type HoldBody = { id: string; expiresInSeconds: number };
+/** @internal Where a reservation is settled. What `usage` does not name is charged as reserved. */
+export interface Hold {
+  settle(usage: Usage, options: CallOptions): Promise<Settlement>;
+}
 
 /**
  * Hits and costs that stay charged until you settle what was really used. It is renewed until then.
@@ -33,24 +30,20 @@ type HoldBody = { id: string; expiresInSeconds: number };
  */
 export class Reservation implements AsyncDisposable {
   readonly decision: Decision;
-  readonly #caller: Caller;
-  readonly #request: { ttlMs: number; units: string[] };
-  /** Undefined if `onUnavailable` admitted the request, so that there is nothing to renew or settle. */
-  readonly #path: string | undefined;
+  /** Undefined if the request was admitted without a decision, so that there is nothing to settle. */
+  readonly #hold: Hold | undefined;
+  readonly #reservedUnits: readonly string[];
+  readonly #warnings: Warnings;
   #hits: number | undefined;
   readonly #costs = new Map<string, number>();
   #state: "open" | "settling" | "settled" = "open";
-  #renewal: NodeJS.Timeout | undefined;
 
-  /** @internal Throws a `DeniedError` unless the decision admits. */
-  constructor(caller: Caller, request: { ttlMs: number; units: string[] }, decision: Decision, reply?: Reply) {
-    if (!decision.admitted) throw new DeniedError(decision);
+  /** @internal */
+  constructor(decision: Decision, hold: Hold | undefined, reservedUnits: readonly string[], warnings: Warnings) {
     this.decision = decision;
-    this.#caller = caller;
-    this.#request = request;
-    if (!reply || decision.unavailable) return;
-    this.#path = read(reply, (body: { hold: HoldBody }) => `/v1/holds/${encodeURIComponent(body.hold.id)}`);
-    this.#scheduleRenewal(read(reply, (body: { hold: HoldBody }) => expiry(reply, body.hold)));
+    this.#hold = hold;
+    this.#reservedUnits = reservedUnits;
+    this.#warnings = warnings;
   }
 
   /** Counts used hits, or a cost in `unit`, in addition to those before. They may exceed what was reserved. */
@@ -70,55 +63,48 @@ export class Reservation implements AsyncDisposable {
     if (totals.hits !== undefined) this.#hits = whole("hits", totals.hits);
     for (const [unit, cost] of entries("costs", totals.costs ?? {})) this.#costs.set(unit, whole(unit, cost));
     this.#state = "settling";
-    clearTimeout(this.#renewal);
-    if (!this.#path) return { charged: 0, refunded: 0, overdrawn: 0, costs: {}, unusedCosts: [] };
-    const message = post(`${this.#path}/settle`, this.#usage(), "upkeep");
-    const reply = await this.#caller.call({ message, isRepeatable: true }, totals);
-    this.#state = "settled";
-    return read(reply, (body: Settled) => ({ costs: {}, unusedCosts: [], ...body }));
+    if (!this.#hold) return { charged: 0, refunded: 0, overdrawn: 0, costs: {}, unusedCosts: [] };
+    try {
+      const settlement = await this.#hold.settle(this.#usage(), totals);
+      this.#state = "settled";
+      this.#warnOfUnusedCosts(settlement);
+      return settlement;
+    } catch (error) {
+      // Disposal would only be refused again.
+      if (error instanceof RefusedError) this.#state = "settled";
+      throw error;
+    }
   }
 
   /** Settles what was counted. A failure is only a warning, because the work in the block is done. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#state === "settled") return;
-    await this.settle().catch((error) => warn("a reservation was not settled, and may stay charged in full", error));
+    try {
+      await this.settle();
+    } catch (error) {
+      // An outage must not hide a refused amount.
+      const cause = error instanceof RefusedError ? String(error.status) : "";
+      this.#warnings.warn("a reservation was not settled, and may stay charged in full", error, cause);
+    }
   }
 
-  /** Nodes charge as reserved what a settlement does not name. */
   #usage(): Usage {
-    const { units } = this.#request;
     const hasCounted = this.#hits !== undefined || this.#costs.size > 0;
-    if (!hasCounted) return units.length > 0 ? { costs: zeros(units) } : { hits: 0 };
-    const uncounted = units.filter((unit) => !this.#costs.has(unit));
-    if (uncounted.length > 0) warn("reserved costs stay charged; count each unit, even if it is 0", uncounted);
+    if (!hasCounted) return this.#reservedUnits.length > 0 ? { costs: zeros(this.#reservedUnits) } : { hits: 0 };
+    for (const unit of this.#reservedUnits.filter((each) => !this.#costs.has(each))) {
+      this.#warnings.warn("reserved costs stay charged; count each unit, even if it is 0", unit, unit);
+    }
     return { hits: this.#hits, costs: this.#costs.size > 0 ? Object.fromEntries(this.#costs) : undefined };
   }
 
-  /** The timer keeps neither the process nor the reservation alive, so a forgotten reservation expires. */
-  #scheduleRenewal(expiresAt: number): void {
-    const weak = new WeakRef(this);
-    const renew = () => void weak.deref()?.renew(expiresAt);
-    this.#renewal = setTimeout(renew, Math.max((expiresAt - performance.now()) / 3, RENEW_EVERY_MIN_MS)).unref();
-  }
-
-  private async renew(expiresAt: number): Promise<void> {
-    const message = post(`${this.#path}/renew`, { ttl: duration(this.#request.ttlMs) }, "upkeep");
-    // A node that hangs must leave time for another one before the reservation expires.
-    const halfLeftMs = (expiresAt - performance.now()) / 2;
-    const timeoutMs = Math.ceil(Math.min(Math.max(halfLeftMs, RENEW_TIMEOUT_MIN_MS), RENEW_TIMEOUT_MAX_MS));
-    try {
-      const reply = await this.#caller.call({ message, isRepeatable: true }, { timeoutMs });
-      expiresAt = read(reply, (hold: HoldBody) => expiry(reply, hold));
-    } catch (error) {
-      if (error instanceof RefusedError && this.#state === "open") warn("a reservation was not renewed", error);
-      if (!(error instanceof UnavailableError)) return;
+  #warnOfUnusedCosts({ unusedCosts }: Settlement): void {
+    for (const unit of unusedCosts.filter((each) => this.#costs.get(each))) {
+      this.#warnings.warn("counted costs were not charged, because no limit has their unit", unit, unit);
     }
-    if (this.#state === "open") this.#scheduleRenewal(expiresAt);
   }
 }
 
-/** When a reservation expires, on the clock of `performance.now()`. A policy can grant less than `ttlMs`. */
-const expiry = ({ sentAt }: Reply, { expiresInSeconds }: HoldBody) => sentAt + expiresInSeconds * 1000;
-
 /** @internal */
-export const zeros = (units: string[]) => Object.fromEntries(units.map((unit) => [unit, 0]));
+export function zeros(units: readonly string[]): Record<string, number> {
+  return Object.fromEntries(units.map((unit) => [unit, 0]));
+}

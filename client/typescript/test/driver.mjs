@@ -1,12 +1,23 @@
 // Runs the calls of the shared cases through the public API. tests/clients/README.md describes the protocol.
 
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import * as quorate from "quorate-client";
 
 /** Clients, reservations and the AbortControllers of running checks, by the number of their call. */
 const clients = new Map();
 const reservations = new Map();
 const controllers = new Map();
+/** What the hook of each client has counted. */
+const observed = new Map();
+const WARNINGS_MAX = 1000;
+const warnings = [];
+const logger = {
+  warn(line) {
+    if (warnings.push(line) > WARNINGS_MAX) warnings.shift();
+  },
+  info() {},
+};
 
 const seconds = (date) => date && date.getTime() / 1000;
 const period = (it) => ({ ...it, start: seconds(it.start), end: seconds(it.end) });
@@ -17,17 +28,60 @@ const decision = ({ limits, retryAfterSeconds, error, ...rest }) => ({
   retryAfter: retryAfterSeconds,
 });
 
+function category({ decision, failedOpen }) {
+  if (failedOpen) return failedOpen === "client" ? "openByClient" : "openByPolicy";
+  if (!decision || decision.unavailable) return "failed";
+  return decision.admitted ? "admitted" : "denied";
+}
+
+/** Returns the start, the latency and the outcome of a check. */
+async function sample({ client, descriptors, deadlineMs, ...options }) {
+  const start = performance.now();
+  const signal = deadlineMs === undefined ? undefined : AbortSignal.timeout(deadlineMs);
+  let outcome;
+  try {
+    const { admitted, unavailable } = await clients.get(client).check(descriptors, { ...options, signal });
+    if (unavailable) outcome = admitted ? "open" : "closed";
+    else outcome = admitted ? "admit" : "deny";
+  } catch {
+    outcome = "error";
+  }
+  return [performance.timeOrigin + start, performance.now() - start, outcome];
+}
+
 const operations = {
   client({ urls, onUnavailable, ...options }, n) {
     const choice = onUnavailable === "error" ? "throw" : onUnavailable;
-    clients.set(n, new quorate.Client(urls, { ...options, onUnavailable: choice }));
+    const counts = { admitted: 0, denied: 0, openByClient: 0, openByPolicy: 0, failed: 0 };
+    const onResult = (result) => counts[category(result)]++;
+    clients.set(n, new quorate.Client(urls, { ...options, onUnavailable: choice, onResult, logger }));
+    observed.set(n, counts);
     return {};
   },
-  async check({ client, descriptors, ...options }, n) {
+  observed: ({ client }) => observed.get(client),
+  warnings: () => ({ lines: warnings }),
+  addressKey: ({ address }) => ({ key: quorate.addressKey(address) }),
+  async close({ client, wait }) {
+    if (wait) await clients.get(client).shutdown();
+    else clients.get(client).close();
+    return {};
+  },
+  async load({ rate, seconds, ...check }) {
+    const start = performance.now();
+    const samples = [];
+    for (let index = 0; index < rate * seconds; index++) {
+      const earlyMs = start + (index * 1000) / rate - performance.now();
+      if (earlyMs > 0) await sleep(earlyMs);
+      samples.push(sample(check));
+    }
+    return { samples: await Promise.all(samples) };
+  },
+  async check({ client, descriptors, deadlineMs, ...options }, n) {
     const controller = new AbortController();
     controllers.set(n, controller);
+    const signal = deadlineMs === undefined ? controller.signal : AbortSignal.timeout(deadlineMs);
     try {
-      return decision(await clients.get(client).check(descriptors, { ...options, signal: controller.signal }));
+      return decision(await clients.get(client).check(descriptors, { ...options, signal }));
     } finally {
       controllers.delete(n);
     }
@@ -44,7 +98,21 @@ const operations = {
     reservations.set(n, reservation);
     return decision(reservation.decision);
   },
-  settle: ({ reservation, hits, costs }) => reservations.get(reservation).settle({ hits, costs }),
+  async settle({ reservation: n, hits, costs, quietly }) {
+    const reservation = reservations.get(n);
+    if (!quietly) return reservation.settle({ hits, costs });
+    try {
+      if (hits !== undefined) reservation.add(hits);
+      for (const [unit, cost] of Object.entries(costs ?? {})) reservation.add(cost, unit);
+    } finally {
+      await reservation[Symbol.asyncDispose]();
+    }
+    return {};
+  },
+  async adjust({ client, policy, key, ...options }) {
+    const adjusted = await clients.get(client).adjust(policy, key, options);
+    return { ...adjusted, period: adjusted.period && period(adjusted.period) };
+  },
   async account({ client, policy, key }) {
     const periods = await clients.get(client).account(policy, key);
     const byName = Object.fromEntries(Object.entries(periods).map(([name, it]) => [name, period(it)]));
@@ -63,7 +131,8 @@ function describe(error) {
   if (error instanceof quorate.RefusedError) return { kind: "refused", status: error.status };
   if (error instanceof quorate.UnavailableError) return { kind: "unavailable", mayHaveHappened: error.mayHaveHappened };
   if (error instanceof quorate.DeniedError) return { kind: "denied", decision: decision(error.decision) };
-  return { kind: error instanceof quorate.AbortError ? "cancelled" : "other" };
+  if (error instanceof quorate.AbortError) return { kind: error.clientClosed ? "closed" : "cancelled" };
+  return { kind: "other" };
 }
 
 async function run({ n, op, ...fields }) {

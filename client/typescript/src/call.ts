@@ -1,0 +1,284 @@
+// One call: sends a message to one node after the other until one answers, for as long as that cannot charge twice.
+
+import type { Credentials } from "./credentials.js";
+import { AbortError, UnavailableError } from "./errors.js";
+import { describeFailure, Failures } from "./failures.js";
+import { hasFailedOpen, isReply, type Message, type Outcome, type Reply, type Sender } from "./messages.js";
+import type { Node } from "./node.js";
+import type { Nodes } from "./nodes.js";
+import { type Outage, showsWorkingCluster } from "./outage.js";
+
+/** The pause after all nodes have failed. It doubles with each round. */
+const PAUSE_MIN_MS = 10;
+const PAUSE_MAX_MS = 500;
+/** A node needs this long to connect or answer before its silence counts against it. */
+export const FAIR_TIME_MS = 100;
+/** Nodes remember an `id` for a minute, and would charge a later repetition again. */
+const REPEAT_MAX_MS = 50_000;
+/** How long a node waits for a decision, unless the request asks for less. */
+const NODE_TIMEOUT_MS = 3000;
+/** The most that is left for the answer's way back. */
+const RETURN_TRIP_MAX_MS = 50;
+
+export interface CallSpec {
+  /** `"upkeep"` ends or prolongs what an earlier call began. A `"poll"` waits for news. */
+  purpose: "check" | "reserve" | "report" | "upkeep" | "poll" | "other";
+  /** With `waitMs`, a function of the wait that is left, because a node that waited longer would count as failed. */
+  message: Message | ((waitMs: number) => Message);
+  /** The message has its effect once, however often it arrives. */
+  isRepeatable: boolean;
+  /** How long a node may hold its answer, in addition to the timeout. */
+  waitMs?: number;
+  /** Only for a check, a reservation or a report. */
+  domain?: string;
+  /** The request is admitted if no node decides, so it does not wait during a known outage. */
+  failsOpen?: boolean;
+}
+
+/** What all calls of a client share. */
+export interface Cluster {
+  readonly nodes: Nodes;
+  readonly outage: Outage;
+  readonly credentials: Credentials;
+  readonly timeoutMs: number;
+  readonly combine: boolean;
+}
+
+/** The call's own timeout ended before the nodes had a chance. Admitting it would let callers bypass their limits. */
+export class TooHastyError extends UnavailableError {}
+
+export class Call {
+  readonly spec: CallSpec;
+  readonly #cluster: Cluster;
+  readonly #signal: AbortSignal | undefined;
+  readonly #timeoutMs: number;
+  readonly #waitEnd: number;
+  #deadline: number;
+  readonly #failures = new Failures();
+  /** The nodes that were asked since the last pause. */
+  #tried: Node[] = [];
+  #pauseMs = PAUSE_MIN_MS;
+  /** The answer of a policy that failed open. The call returns it unless a decision follows. */
+  #keptReply: Reply | undefined;
+  #hasTimedOut = false;
+  #hasReloadedCredentials = false;
+  #isClosed = false;
+  /** Ends the current attempt or pause. */
+  #interrupt: (() => void) | undefined;
+
+  constructor(cluster: Cluster, spec: CallSpec, timeoutMs: number, signal: AbortSignal | undefined) {
+    const now = performance.now();
+    this.spec = spec;
+    this.#cluster = cluster;
+    this.#signal = signal;
+    this.#timeoutMs = timeoutMs;
+    this.#waitEnd = now + (spec.waitMs ?? 0);
+    this.#deadline = this.#waitEnd + timeoutMs;
+    if (spec.failsOpen) cluster.outage.called(now);
+  }
+
+  /** Returns the first reply that is not a failure, or rejects with an `UnavailableError` or an `AbortError`. */
+  async run(): Promise<Reply> {
+    const { nodes, credentials } = this.#cluster;
+    if (!credentials.areLoaded) await this.#loadCredentials();
+    for (;;) {
+      this.#throwIfCancelled();
+      const now = performance.now();
+      const isUnsafe = this.#failures.mayHaveHappened && !this.spec.isRepeatable;
+      if (now >= this.#deadline || isUnsafe || this.isReleased(now)) return this.#giveUp(now);
+      credentials.poll(now);
+      const node = nodes.next(this.#tried, now);
+      if (!node) {
+        await this.#pause(now);
+        continue;
+      }
+      const { authorization, tls } = credentials;
+      const answerBy = this.#answerBy(now);
+      const outcome = await this.#attempt(node, answerBy, now);
+      if (isReply(outcome) && outcome.status === 401 && (await this.#hasNewCredentials(authorization, tls))) continue;
+      if (showsWorkingCluster(outcome)) this.#cluster.outage.end();
+      if (isReply(outcome) && isAnswer(outcome)) return this.#accept(node, outcome);
+      this.#recordFailure(node, outcome, now);
+      if (isReply(outcome) && hasFailedOpen(outcome)) {
+        if (!this.#mayStillGetDecision(answerBy)) return outcome;
+        this.#keptReply = outcome;
+      }
+    }
+  }
+
+  /** Whether the call need not wait any more, because an outage is known. */
+  isReleased(now: number): boolean {
+    return this.spec.failsOpen === true && this.#cluster.outage.isKnown(this.#timeoutMs, now);
+  }
+
+  /** Ends the current attempt or pause, so that the call notices an aborted signal or an outage. */
+  interrupt(): void {
+    this.#interrupt?.();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.interrupt();
+  }
+
+  #throwIfCancelled(): void {
+    const { mayHaveHappened } = this.#failures;
+    if (this.#signal?.aborted) throw new AbortError(this.#signal.reason, mayHaveHappened);
+    if (this.#isClosed) throw new AbortError("the client is closed", mayHaveHappened, true);
+  }
+
+  #giveUp(now: number): Reply {
+    if (this.#keptReply) return this.#keptReply;
+    const { nodes, outage } = this.#cluster;
+    const { reason, mayHaveHappened, code } = this.#failures;
+    if (this.isReleased(now)) {
+      throw new UnavailableError(`the cluster has an outage: ${reason ?? outage.reason}`, mayHaveHappened, code);
+    }
+    const hasWaited = this.#hasFairTime() || nodes.all.every((node) => this.#failures.hasFailed(node));
+    if (this.spec.failsOpen && !hasWaited) {
+      const advice = `a timeoutMs of ${this.#timeoutMs} is too short to fail open; use ${FAIR_TIME_MS} or set it on the client`;
+      throw new TooHastyError(advice, mayHaveHappened, code);
+    }
+    throw new UnavailableError(reason ?? "the timeout is too short", mayHaveHappened, code);
+  }
+
+  /** The client's timeout is the service's choice. That of a call may be what the service's own caller has left. */
+  #hasFairTime(): boolean {
+    return (this.spec.waitMs ?? 0) + this.#timeoutMs >= Math.min(FAIR_TIME_MS, this.#cluster.timeoutMs);
+  }
+
+  #waitLeftMs(now: number): number {
+    return Math.max(Math.ceil(this.#waitEnd - now), 0);
+  }
+
+  /** How long the next attempt may take. A message that can be repeated leaves half of its time for the next node. */
+  #attemptMs(now: number): number {
+    const leftMs = this.#deadline - now;
+    if (!this.spec.isRepeatable) return leftMs;
+    const waitMs = this.#waitLeftMs(now);
+    return Math.min(waitMs + Math.max((leftMs - waitMs) / 2, FAIR_TIME_MS), leftMs);
+  }
+
+  /** Only a node knows whether the policies fail open, so it must answer before the attempt gives up. */
+  #answerBy(now: number): number | undefined {
+    if (this.spec.purpose !== "check" || !this.#hasFairTime()) return undefined;
+    const attemptMs = this.#attemptMs(now);
+    const answerMs = attemptMs - Math.min(RETURN_TRIP_MAX_MS, attemptMs / 10);
+    return answerMs < NODE_TIMEOUT_MS ? now + answerMs : undefined;
+  }
+
+  #attempt(node: Node, answerBy: number | undefined, now: number): Promise<Outcome> {
+    const { spec } = this;
+    if (spec.failsOpen) {
+      const overdue = this.#cluster.nodes.all.find((each) => each.isOverdue(now));
+      if (overdue) this.#suspect(`${overdue.name}: it does not respond`, now);
+    }
+    const message = typeof spec.message === "function" ? spec.message(this.#waitLeftMs(now)) : spec.message;
+    // A combined request is answered as late as its most patient check allows, which may be why this one timed out.
+    const isCombined = spec.purpose === "check" && this.#cluster.combine && !this.#hasTimedOut;
+    const sender = isCombined ? node.combiner : node;
+    return this.#send(sender, answerBy === undefined ? message : { ...message, answerBy }, now);
+  }
+
+  #send(sender: Sender, message: Message, now: number): Promise<Outcome> {
+    return new Promise((resolve) => {
+      const done = (outcome: Outcome) => {
+        clearTimeout(timer);
+        this.#interrupt = undefined;
+        resolve(outcome);
+      };
+      const cancel = sender.send(message, done);
+      const interrupt = () => {
+        const reason = `no response within ${Math.round(performance.now() - now)} ms`;
+        done({ kind: "interrupted", reason, mayHaveArrived: cancel() });
+      };
+      const timer = setTimeout(interrupt, timerMs(this.#attemptMs(now)));
+      this.#interrupt = interrupt;
+    });
+  }
+
+  #accept(node: Node, reply: Reply): Reply {
+    const { nodes, outage } = this.#cluster;
+    nodes.answered(node, reply.role);
+    const isDecision = reply.status === 200 || reply.status === 429;
+    if (!isDecision) return this.#keptReply ?? reply;
+    if (this.spec.domain !== undefined) outage.decided(this.spec.domain);
+    return reply;
+  }
+
+  #recordFailure(node: Node, outcome: Outcome, startedAt: number): void {
+    const now = performance.now();
+    const waitMs = this.#waitLeftMs(startedAt);
+    this.#tried.push(node);
+    this.#failures.add(node, outcome);
+    if (this.#isClosed) return;
+    const isInterrupted = !isReply(outcome) && outcome.kind === "interrupted";
+    this.#hasTimedOut ||= isInterrupted;
+    // A late abort counts as a failure, so that impatient callers leave a frozen node before it is overdue.
+    const isHasty = this.#signal?.aborted ? now - startedAt < waitMs + FAIR_TIME_MS : !this.#hasFairTime();
+    if (!(isInterrupted && isHasty)) this.#cluster.nodes.failed(node, now);
+    if (this.spec.failsOpen && !showsWorkingCluster(outcome)) this.#suspect(describeFailure(node, outcome), now);
+    if (this.#failures.mayHaveHappened) this.#deadline = Math.min(this.#deadline, startedAt + waitMs + REPEAT_MAX_MS);
+  }
+
+  #suspect(reason: string, now: number): void {
+    this.#cluster.outage.suspect(this.spec.domain ?? "default", reason, now);
+  }
+
+  /** After a policy has failed open: this node may be cut off from the others, or an election needed more time. */
+  #mayStillGetDecision(answerBy: number | undefined): boolean {
+    if (!this.spec.isRepeatable) return false;
+    const now = performance.now();
+    const hasUsedItsTime = answerBy !== undefined && now >= answerBy;
+    return hasUsedItsTime || this.#cluster.nodes.all.some((node) => node.isHealthy(now));
+  }
+
+  async #loadCredentials(): Promise<void> {
+    const { credentials } = this.#cluster;
+    this.#throwIfCancelled();
+    await this.#sleep(this.#timeoutMs, credentials.reload());
+    this.#throwIfCancelled();
+    if (!credentials.areLoaded) throw credentials.loadError();
+  }
+
+  /** After a 401, which has charged nothing: whether to repeat the message, once, with other credentials than these. */
+  async #hasNewCredentials(authorization: Credentials["authorization"], tls: Credentials["tls"]): Promise<boolean> {
+    if (this.#hasReloadedCredentials) return false;
+    this.#hasReloadedCredentials = true;
+    const { credentials } = this.#cluster;
+    const haveChanged = () => credentials.authorization !== authorization || credentials.tls !== tls;
+    if (!haveChanged()) await this.#sleep(this.#deadline - performance.now(), credentials.reload());
+    return haveChanged() && performance.now() < this.#deadline;
+  }
+
+  #pause(now: number): Promise<void> {
+    const ms = Math.min(this.#pauseMs, this.#deadline - now);
+    this.#pauseMs = Math.min(this.#pauseMs * 2, PAUSE_MAX_MS);
+    this.#tried = [];
+    return this.#sleep(ms);
+  }
+
+  /** Waits for `ms`, unless `event` or an interruption comes first. */
+  #sleep(ms: number, event?: Promise<void>): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+      const timer = setTimeout(wake, timerMs(ms));
+      this.#interrupt = wake;
+      void event?.then(wake);
+    });
+  }
+}
+
+/** A timer can fire up to 1 ms early, which would leave time for an attempt that cannot succeed. */
+function timerMs(ms: number): number {
+  return Math.max(Math.ceil(ms), 0) + 1;
+}
+
+/** Whether every node would reply in this way. A 507 means that a share of the cluster's memory is full. */
+function isAnswer(reply: Reply): boolean {
+  if (reply.status < 300) return reply.body !== undefined && !hasFailedOpen(reply);
+  return reply.status < 500 || reply.status === 507;
+}

@@ -1,0 +1,13 @@
+import type { Decision } from "./decision.js";
+import type { CheckOptions, Descriptors, ReportOptions, ReserveOptions } from "./options.js";
+import type { Reservation } from "./reservation.js";
+
+/** The calls that charge. Depend on this instead of `Client`, so that your tests can pass a `FakeLimiter`. */
+export interface Limiter {
+  check(descriptors: Descriptors, options?: CheckOptions): Promise<Decision>;
+  reserve(descriptors: Descriptors, options?: ReserveOptions): Promise<ReservationLike>;
+  report(descriptors: Descriptors, options?: ReportOptions): Promise<Decision>;
+}
+
+/** The public members of a `Reservation`, which a mock of your own can implement. */
+export type ReservationLike = Pick<Reservation, keyof Reservation>;
