@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,12 +20,10 @@ import (
 
 func TestSecuredNodeNeedsItsCAAndAToken(t *testing.T) {
 	t.Parallel()
-	dir, printed := t.TempDir(), &strings.Builder{}
+	dir := t.TempDir()
 	must(exec.Command(program, "certs", "--dir", dir+"/certs").Output())
-	createToken := exec.Command(program, "token", "checkout", "decide")
-	createToken.Stderr = printed
-	tokens := writeFile(t, dir, "tokens", string(must(createToken.Output())))
-	token := slices.MaxFunc(strings.Fields(printed.String()), func(a, b string) int { return len(a) - len(b) })
+	token, line := createToken("decide")
+	tokens := writeFile(t, dir, "tokens", line)
 	url := "https://" + startNode(t, "SERVER_TLS_DIR="+dir+"/certs/node", "TOKENS_FILE="+tokens).data
 	trusting := &tls.Config{RootCAs: x509.NewCertPool()}
 	trusting.RootCAs.AppendCertsFromPEM(must(os.ReadFile(dir + "/certs/ca.crt")))
@@ -93,4 +90,25 @@ func TestReservationWaitsForSlots(t *testing.T) {
 	}
 	go both.Settle()
 	must(must(client.Reserve(ctx, job, quorate.ReserveOptions{Wait: patience})).Settle())
+}
+
+func TestAdjustmentGrantsAndCorrectsOnce(t *testing.T) {
+	t.Parallel()
+	n := startPlainNode(t)
+	const policy = `{"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaPolicy", "metadata": {"name": "plan"}, "spec": {"domain": "plan",
+		"countBy": ["team"], "limits": [{"name": "credit", "algorithm": "Balance", "limit": 10}], "accounts": {}}}`
+	if status, body := send("PUT", "http://"+n.admin+"/v1/policies/default/plan", policy); status != http.StatusOK {
+		t.Fatal(body)
+	}
+	ctx, admin, team := context.Background(), newClient(t, quorate.Config{}, "http://"+n.admin), quorate.Descriptor{"team": "a"}
+	for _, isRepeated := range []bool{false, true} {
+		got := must(admin.Adjust(ctx, "default/plan", quorate.Adjustment{ID: "1", Customer: team, Name: "credit", Grant: 5, Note: "paid"}))
+		if got.Repeated != isRepeated || got.Period.Remaining() != 15 || got.Before.Limit != 10 || got.Before.Granted != 0 {
+			t.Errorf("got %+v with %+v after %+v", got, got.Period, got.Before)
+		}
+	}
+	used := int64(4)
+	if got := must(admin.Adjust(ctx, "default/plan", quorate.Adjustment{ID: "2", Customer: team, Name: "credit", Used: &used})); got.Period.Remaining() != 11 {
+		t.Errorf("got %+v", got.Period)
+	}
 }

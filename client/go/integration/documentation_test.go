@@ -13,11 +13,12 @@ import (
 // frame has what the pages leave to the reader. At its end, it requests the route that a page has limited.
 const frame = `package main
 
-import ("context"; "crypto/tls"; "crypto/x509"; "fmt"; "log"; "net/http"; "net/http/httptest"; "os"; "time")
+import ("context"; "errors"; "expvar"; "fmt"; "log"; "log/slog"; "net/http"; "net/http/httptest"; "net/netip"; "time")
 import quorate "example.com/quorate.git/client/go"
+import "example.com/quorate.git/client/go/quoratetest"
 
-var _, _, _ = tls.Config{}, os.Getenv, time.Second
-var hello, authorities = http.RedirectHandler("/", http.StatusFound), x509.NewCertPool()
+var _ = []any{errors.As, expvar.Get, slog.Default, netip.ParseAddr, time.Second, quoratetest.Quota}
+var hello = http.RedirectHandler("/", http.StatusFound)
 
 func main() {
 	if err := run(context.Background()); err != nil { log.Fatal(err) }
@@ -46,6 +47,8 @@ func TestExamplesPrintWhatThePagesShow(t *testing.T) {
 				command.Dir, command.Stderr = dir, os.Stderr
 				return string(must(command.Output()))
 			}
+			run(must(filepath.Abs(program)), "certs", "--dir", "certs")
+			writeFile(t, dir, "token", "a-token\n")
 			text := strings.NewReplacer("localhost:20001", n.data, "localhost:20101", n.admin).Replace(string(must(os.ReadFile(page))))
 			var code, want string
 			for _, block := range codeBlock.FindAllStringSubmatch(text, -1) {

@@ -3,6 +3,7 @@ package integration
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -86,6 +88,15 @@ func startPlainNode(t *testing.T, settings ...string) node {
 	return n
 }
 
+// createToken returns a new token, and its line for TOKENS_FILE.
+func createToken(roles string) (token, line string) {
+	var printed strings.Builder
+	command := exec.Command(program, "token", "checkout", roles)
+	command.Stderr = &printed
+	line = string(must(command.Output()))
+	return slices.MaxFunc(strings.Fields(printed.String()), func(a, b string) int { return len(a) - len(b) }), line
+}
+
 // send returns status 0 if there is no response.
 func send(method, url, body string) (int, string) {
 	response, err := http.DefaultClient.Do(must(http.NewRequest(method, url, strings.NewReader(body))))
@@ -114,7 +125,8 @@ func newClient(t *testing.T, config quorate.Config, url string) *quorate.Client 
 
 func writeFile(t *testing.T, dir, name, content string) string {
 	path := filepath.Join(dir, name)
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+	// A reader gets either the old or the new content.
+	if err := errors.Join(os.WriteFile(path+".new", []byte(content), 0o600), os.Rename(path+".new", path)); err != nil {
 		t.Fatal(err)
 	}
 	return path
