@@ -190,6 +190,12 @@ def test_known_outage_delays_no_check(run: Measurement) -> None:
 
 
 @pytest.mark.parametrize("fault", OUTAGES, ids=str)
+def test_known_outage_releases_waiting_checks(run: Measurement) -> None:
+    last_end = max(sample.start + sample.latency_ms / 1000 for sample in run.between(1, 4.5))
+    documented_duration(f"{run.title}: checks that began 1 to 4.5 s after the fault have ended after", last_end, 5)
+
+
+@pytest.mark.parametrize("fault", OUTAGES, ids=str)
 def test_limit_holds_again_after_recovery(run: Measurement) -> None:
     what = f"{run.title}: the nodes decide {run.recovered - run.repaired:.2f} s after the repair, and all checks after"
     documented_duration(f"{what} a further", max(run.undecided_until() - run.recovered, 0), 3)

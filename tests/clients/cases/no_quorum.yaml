@@ -43,6 +43,19 @@ cases:
     - {check: {}, expect: {admitted: false, unavailable: true}}
   - sent: {calls: 2}
 
+- name: a check that fails closed is handed back so that it delays no other
+  client: {nodes: [follower-2], onUnavailable: deny}
+  othersMayFail: true
+  how: [combined]
+  steps:
+  - fault:
+  # After this check, the node knows that its leader is silent.
+  - {check: {domain: open}, how: plainly}
+  - together:
+    - {check: {domain: open}, expect: {admitted: true, unavailable: true}}
+    - {check: {}, expect: {admitted: false, unavailable: true}}
+  - sent: {calls: 3, resends: 1}
+
 - name: a report fails even if client and policy fail open
   client: {nodes: [follower-2], onUnavailable: allow, timeoutMs: 5000}
   how: [plainly]

@@ -101,3 +101,12 @@ cases:
   - warned: [$unit-a]
   - warned: [$unit-b]
   - {check: {domain: $key, hits: 0}, expect: {limits: [{remaining: 6000}]}}
+
+- name: a discarded settlement does not hide an amount that is out of bounds
+  # Python raises an error when the amount is counted.
+  except: [python_sync, python_async]
+  steps:
+  - policy: *own
+  - {reserve: *large, as: budget}
+  - settle: {reservation: $budget.n, costs: {$unit-a: 2000000000000000}, quietly: true}
+  - warned: [$unit-a]
