@@ -103,7 +103,12 @@ type EventData = PeriodBody & Pick<ThresholdEvent, "policy" | "threshold" | "den
 type EventBody = { id: string; type: string; time: string; data: EventData };
 
 /** @internal */
-export async function readAccount(caller: Caller, policy: string, client: Descriptor, options: CallOptions): Promise<Account> {
+export async function readAccount(
+  caller: Caller,
+  policy: string,
+  client: Descriptor,
+  options: CallOptions,
+): Promise<Account> {
   const path = accountsPath(policy);
   const keys = descriptorEntries(client).map(({ key, value }): [string, string] => [`key.${key}`, value]);
   const message = get(`${path}?${new URLSearchParams(keys)}`);
@@ -116,7 +121,12 @@ export async function readAccount(caller: Caller, policy: string, client: Descri
 }
 
 /** @internal */
-export async function adjustAccount(caller: Caller, policy: string, client: Descriptor, options: AdjustOptions): Promise<Adjusted> {
+export async function adjustAccount(
+  caller: Caller,
+  policy: string,
+  client: Descriptor,
+  options: AdjustOptions,
+): Promise<Adjusted> {
   const { name, id, note, grant, used } = known(options, ["name", "id", "note", "grant", "used", ...CALL_OPTIONS]);
   if ((grant === undefined) === (used === undefined)) {
     throw new InvalidArgumentError("options: has both or neither of grant and used; give one");

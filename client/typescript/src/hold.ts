@@ -63,7 +63,10 @@ export class RemoteHold implements Hold {
 
   async #renew(): Promise<void> {
     if (!this.#owner?.deref()) {
-      this.#warnings.warn("a reservation was never settled, and stays charged in full", "use `await using` or settle()");
+      this.#warnings.warn(
+        "a reservation was never settled, and stays charged in full",
+        "use `await using` or settle()",
+      );
       return;
     }
     const message = { ...post(`${this.#path}/renew`, { ttl: duration(this.#ttlMs) }, "upkeep"), isDetached: true };

@@ -38,6 +38,7 @@ export class Nodes {
     this.#resolveIfOlder(RESOLVE_EVERY_MS, now);
     if (this.#leader?.isOverdue(now)) this.#leader = undefined;
     const chosen = this.#leader && !tried.includes(this.#leader) ? this.#leader : this.#choose(tried, now);
+    if (!chosen) return undefined;
     for (const node of this.all) {
       if (node !== chosen && node.isOverdue(now)) node.checkHealth(now);
     }

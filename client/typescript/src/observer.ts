@@ -54,7 +54,10 @@ export class Observer {
   }
 
   readonly #onHookError = (error: unknown) => {
-    this.#warnings.warn("onResult has thrown, which changes no decision", error instanceof Error ? error : typeof error);
+    this.#warnings.warn(
+      "onResult has thrown, which changes no decision",
+      error instanceof Error ? error : typeof error,
+    );
   };
 }
 

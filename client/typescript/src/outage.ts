@@ -143,7 +143,10 @@ export class Outage {
     if (this.#isLogged) return;
     this.#isLogged = true;
     const effect = "requests are admitted immediately and without a decision until it is back";
-    this.#settings.warnings.log("warn", `the cluster has an outage; ${effect}: ${this.reason} (domain ${suspicion.domain})`);
+    this.#settings.warnings.log(
+      "warn",
+      `the cluster has an outage; ${effect}: ${this.reason} (domain ${suspicion.domain})`,
+    );
   }
 
   #probe(domain: string, now: number): void {

@@ -6,8 +6,8 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { Client, header, InvalidArgumentError, rateLimit, withRateLimit } from "quorate-client";
-import { admission, fakeNode, freePort, PATIENCE_MS, serve, startNode } from "./servers.mjs";
+import { byAddress, Client, header, InvalidArgumentError, rateLimit, withRateLimit } from "quorate-client";
+import { admission, fakeNode, freePort, PATIENCE_MS, recordingLogger, serve, startNode } from "./servers.mjs";
 
 const OPTIONS = { timeoutMs: PATIENCE_MS, onUnavailable: "throw" };
 const secure = await startNode({ isSecure: true });
@@ -22,6 +22,11 @@ test("invalid settings throw when the client is created", () => {
     { timeoutMs: "5s" },
     { token: "a\nb" },
     { tls: { ca: "ca.crt" } },
+    { getToken: "a" },
+    { token: "a", getToken: () => "a" },
+    { tls: {}, getTls: () => ({}) },
+    { logger: console.warn },
+    { onResult: {} },
   ]) {
     assert.throws(() => new Client("https://127.0.0.1", options), InvalidArgumentError);
   }
@@ -45,7 +50,7 @@ test("invalid URL is refused with what is wrong, and without its secrets", () =>
 
 test("unknown options are refused everywhere", async () => {
   const url = `http://127.0.0.1:${await freePort()}`;
-  const client = new Client(url, { timeoutMs: 1, onUnavailable: "allow" });
+  const client = new Client(url, { timeoutMs: 1, onUnavailable: "allow", logger: recordingLogger() });
   const reservation = await client.reserve("a");
   const uses = {
     client: (options) => new Client(url, options),
@@ -56,6 +61,9 @@ test("unknown options are refused everywhere", async () => {
     settle: (options) => reservation.settle(options),
     report: (options) => client.report("a", options),
     account: (options) => client.account("default/plan", "a", options),
+    adjust: (options) => client.adjust("default/plan", "a", options),
+    shutdown: (options) => client.shutdown(options),
+    byAddress,
     events: (options) => client.events("default", options).next(),
     header: (options) => header("a", options),
     rateLimit: (options) => rateLimit(client, options),

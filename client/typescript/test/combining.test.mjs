@@ -10,13 +10,16 @@ const names = (count) => Array.from({ length: count }, (_, index) => `client-${i
 
 /** Returns a client with one check in flight, so that the next ones are collected. */
 async function busyClient(t, options) {
+  // On a slow machine, the request would count as stalled.
+  const now = performance.now();
+  const clock = t.mock.method(performance, "now", () => now);
   const node = await fakeNode(t);
   const client = new Client(node.url, { timeoutMs: PATIENCE_MS, onUnavailable: "throw", ...options });
   t.after(() => client.close());
   const controller = new AbortController();
   const check = client.check("lone", { signal: controller.signal });
   check.catch(() => {});
-  return { node, client, lone: { check, controller, request: await node.next() } };
+  return { node, client, clock, lone: { check, controller, request: await node.next() } };
 }
 
 /** Stops the clock of `setTimeout`, so that only other events can send the collected checks. */
@@ -36,6 +39,51 @@ test("collected checks go when the request in flight ends", async (t) => {
   lone.request.admit();
   (await node.next()).admit();
   assert.deepEqual(await Promise.all(checks), ["a", "b"]);
+});
+
+test("request that has been in flight for 100 ms holds up no check", async (t) => {
+  stopTimers(t);
+  const { node, client, clock } = await busyClient(t);
+  const later = performance.now() + 101;
+  clock.mock.mockImplementation(() => later);
+  client.check("a").catch(() => {});
+  assert.deepEqual((await node.next()).ids, ["a"]);
+});
+
+test("combined request announces its latest timeout, or none", async (t) => {
+  stopTimers(t);
+  const { node, client } = await busyClient(t);
+  for (const [timeouts, announced] of [
+    [[1000, 2000], /^195[01]ms$/],
+    [[1000, 4000], /^none$/],
+  ]) {
+    for (const timeoutMs of timeouts) client.check("a", { timeoutMs }).catch(() => {});
+    t.mock.timers.tick(5);
+    assert.match((await node.next()).headers["quorate-timeout"] ?? "none", announced);
+  }
+});
+
+test("checks that are handed back take no connections from the others", async (t) => {
+  const { node, client } = await busyClient(t);
+  for (const id of names(70)) client.check(id).catch(() => {});
+  (await node.next()).respond(200, { responses: names(70).map(() => ({ resend: true })) });
+  for (const _ of names(70)) await node.next();
+  client.check("open").catch(() => {});
+  assert.deepEqual((await node.next()).ids, ["open"]);
+});
+
+test("checks that a responsive node keeps waiting block no others", async (t) => {
+  const { node, client, clock } = await busyClient(t, { combine: false });
+  for (const id of names(62)) client.check(id).catch(() => {});
+  for (const _ of names(62)) await node.next();
+  const later = performance.now() + 101;
+  clock.mock.mockImplementation(() => later);
+  const answered = client.check("answered");
+  (await node.next()).admit();
+  await answered;
+  const waiting = ["fills the lane", "open"];
+  for (const id of waiting) client.check(id).catch(() => {});
+  assert.deepEqual([...(await node.next()).ids, ...(await node.next()).ids].sort(), waiting);
 });
 
 test("cancelling the lone check ends its request and sends the others", async (t) => {
@@ -159,7 +207,8 @@ test("checks beyond 64 connections queue, and a settlement overtakes them", asyn
 });
 
 test("queue is bounded in bytes, and what does not fit is not sent", async (t) => {
-  const { client } = await busyClient(t);
+  const { client, clock } = await busyClient(t);
+  clock.mock.restore();
   const huge = "x".repeat(1_000_000);
   for (const _ of names(134)) client.check(huge).catch(() => {});
   const overflow = client.check("a", { timeoutMs: 200 });

@@ -1,4 +1,5 @@
-// Installs the packed package in an empty project, and runs the examples of the guide and the README there.
+// Installs the packed package in an empty project, and runs there the examples of the guide and the README, and those
+// of the guide of release 0.4.0.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -8,10 +9,14 @@ import { connect } from "node:net";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { promisify } from "node:util";
-import { eventually, freePort, PACKAGE, startNode, temporaryDirectory } from "./servers.mjs";
+import { Client } from "quorate-client";
+import { eventually, freePort, PACKAGE, PATIENCE_MS, startNode, temporaryDirectory } from "./servers.mjs";
 
-const [node, secure, port] = [await startNode(), await startNode({ isSecure: true }), await freePort()];
-after(() => Promise.all([node.stop(), secure.stop()]));
+const RELEASE_0_4 = "0c8aef622b7480f3faf61de8b2af95069fa19c96";
+const nodes = await Promise.all([startNode(), startNode(), startNode({ isSecure: true })]);
+const [node, nodeOfOldExamples, secure] = nodes;
+const port = await freePort();
+after(() => Promise.all(nodes.map((each) => each.stop())));
 const env = { ...process.env, QUORATE_TOKEN: secure.token, NEXT_TELEMETRY_DISABLED: "1" };
 
 async function run(cwd, program, ...args) {
@@ -27,18 +32,24 @@ function write(directory, files) {
 }
 
 /** The code blocks of a page in one language, with the addresses of these tests. */
-function blocks(page, language) {
-  const text = readFileSync(join(PACKAGE, page), "utf8")
-    .replaceAll(/localhost:2000\d/g, new URL(node.url).host)
-    .replaceAll("localhost:20101", new URL(node.adminUrl).host)
+function blocks(page, language, { url, adminUrl } = node) {
+  const text = page
+    .replaceAll(/localhost:2000\d/g, new URL(url).host)
+    .replaceAll("localhost:20101", new URL(adminUrl).host)
     .replaceAll("https://node-1.example:20001", secure.url)
     .replaceAll("listen(3000)", `listen(${port}, "127.0.0.1")`)
+    .replaceAll("listen({ port: 3000 })", `listen({ port: ${port}, host: "127.0.0.1" })`)
     .replaceAll("port: 3000", `port: ${port}, hostname: "127.0.0.1"`);
   return [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "gms"))].map((match) => match[1]);
 }
 
-const GUIDE = "../../docs/guides/typescript.md";
-const [express, hono, route, ...steps] = blocks(GUIDE, "ts");
+const REPOSITORY = join(PACKAGE, "../..");
+const GUIDE = readFileSync(join(REPOSITORY, "docs/guides/typescript.md"), "utf8");
+const OLD_GUIDE = await run(REPOSITORY, "git", "show", `${RELEASE_0_4}:docs/guides/typescript.md`);
+const README = readFileSync(join(PACKAGE, "README.md"), "utf8");
+const oldBlocks = (language) => blocks(OLD_GUIDE, language, nodeOfOldExamples);
+const [oldExpress, oldHono, oldRoute, ...oldSteps] = oldBlocks("ts");
+const [express, hono, route, fastify, ...steps] = blocks(GUIDE, "ts");
 const project = temporaryDirectory();
 const install = (cwd) => run(cwd, "npm", "install", "--offline", "--no-audit", "--no-fund", tarball);
 const tsc = (...args) => run(project, join(PACKAGE, "node_modules/.bin/tsc"), ...TSC_OPTIONS, ...args);
@@ -49,6 +60,16 @@ const packed = await run(PACKAGE, "npm", "pack", "--silent", "--ignore-scripts",
 const tarball = join(project, packed.trim());
 write(project, { "package.json": "{}" });
 await install(project);
+
+test("package has the licence, and no dependencies", () => {
+  const installed = (name) => readFileSync(join(project, "node_modules/quorate-client", name), "utf8");
+  assert.equal(installed("LICENSE"), readFileSync(join(REPOSITORY, "LICENSE"), "utf8"));
+  assert.deepEqual(
+    Object.keys(JSON.parse(installed("package.json"))).filter((key) => /dependencies/i.test(key)),
+    ["devDependencies"],
+  );
+  assert.doesNotMatch(readFileSync(join(PACKAGE, "package-lock.json"), "utf8"), /"resolved"/);
+});
 
 test("import and require have types without @types/node, and the same classes", async () => {
   write(project, {
@@ -67,23 +88,41 @@ test("import and require have types without @types/node, and the same classes", 
 });
 
 test("examples compile", async () => {
-  for (const name of ["@hono", "@types", "express", "hono"]) {
+  for (const name of ["@hono", "@types", "express", "fastify", "hono"]) {
     symlinkSync(join(PACKAGE, "node_modules", name), join(project, "node_modules", name));
   }
-  const typedRequest = `import express, { type Request } from "express";
-    import { type Client, rateLimit } from "quorate-client";
-    export const app = (client: Client) => express().use(rateLimit(client, { countBy: (req: Request) => req.path }));`;
-  const files = { "express.mts": express, "hono.mts": hono, "route.mts": route, "typed.mts": typedRequest };
-  Object.assign(files, { "steps.mts": steps.join("\n"), "readme.mts": blocks("README.md", "ts").join("\n") });
+  // The types of 0.4.0, for `released.mts`.
+  const archive = `git archive ${RELEASE_0_4}:client/typescript/src --prefix 0.4.0/`;
+  await run(REPOSITORY, "sh", "-c", `${archive} | tar -x -C "$0"`, project);
+  cpSync(join(PACKAGE, "test/types"), project, { recursive: true });
+  const files = {
+    "express.mts": express,
+    "hono.mts": hono,
+    "route.mts": route,
+    "fastify.mts": fastify,
+    "steps.mts": steps.join("\n"),
+    "readme.mts": blocks(README, "ts").join("\n"),
+    "old-express.mts": oldExpress,
+    "old-hono.mts": oldHono,
+    "old-route.mts": oldRoute,
+    "old-steps.mts": oldSteps.join("\n"),
+  };
   write(project, files);
-  await tsc("--skipLibCheck", ...Object.keys(files));
+  const libraries = ["--lib", "es2023,es2024.string,dom", "--skipLibCheck"];
+  await tsc(...libraries, "frameworks.mts", "released.mts", ...Object.keys(files));
 });
 
 test("examples print what the guide and the README show", async () => {
-  write(project, { "budget.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca });
+  write(project, { "budget.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca, "secrets/token": secure.token });
   for (const command of blocks(GUIDE, "sh")) await run(project, "sh", "-c", command);
   assert.equal(await run(project, "node", "steps.mjs"), blocks(GUIDE, "text").join(""));
-  assert.equal(await run(project, "node", "readme.mjs"), blocks("README.md", "text").join(""));
+  assert.equal(await run(project, "node", "readme.mjs"), blocks(README, "text").join(""));
+});
+
+test("examples of 0.4.0 print what their guide showed", async () => {
+  write(project, { "budget.yaml": oldBlocks("yaml")[0] });
+  for (const command of oldBlocks("sh")) await run(project, "sh", "-c", command);
+  assert.equal(await run(project, "node", "old-steps.mjs"), oldBlocks("text").join(""));
 });
 
 /** Starts a server with these arguments of `node`, and uses up the default quota of 10 requests. */
@@ -114,6 +153,12 @@ async function assertLimited(cwd, args, key) {
 }
 
 test("example for Express limits its route", () => assertLimited(project, ["express.mjs"], "express"));
+test("example of 0.4.0 for Express limits its route", () => assertLimited(project, ["old-express.mjs"], "express"));
+test("example for Fastify limits its route", async () => {
+  // It counts by the address too, whose quota the example for Express has used up.
+  await new Client(node.url, { timeoutMs: PATIENCE_MS }).check("127.0.0.1", { hits: -10 });
+  await assertLimited(project, ["fastify.mjs"], "fastify");
+});
 test("example for Hono limits its route", () => assertLimited(project, ["hono.mjs"], "hono"));
 
 test("example for Next.js limits its route", { skip: process.env.NIGHTLY !== "1" && "needs NIGHTLY=1" }, async () => {

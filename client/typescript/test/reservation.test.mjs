@@ -3,13 +3,16 @@ import { after, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Client, InvalidArgumentError } from "quorate-client";
-import { admission, eventually, fakeNode, PATIENCE_MS, policy, startNode } from "./servers.mjs";
+import { admission, eventually, fakeNode, PATIENCE_MS, policy, recordingLogger, startNode } from "./servers.mjs";
 
 const OPTIONS = { timeoutMs: PATIENCE_MS, onUnavailable: "throw" };
 const slots = policy("slots", ["client_id"], { algorithm: "Concurrency", limit: 1, holdTimeout: "1m" });
-const node = await startNode({ policies: [slots] });
+const budget = policy("budget", ["client_id"], { algorithm: "Balance", limit: 10_000, unit: "tokens" });
+budget.spec.accounts = {};
+const node = await startNode({ policies: [slots, budget] });
 after(node.stop);
-const client = new Client(node.url, OPTIONS);
+const logger = recordingLogger();
+const client = new Client(node.url, { ...OPTIONS, logger });
 const remaining = async (id) => (await client.check(id, { hits: 0 })).remaining;
 const hold = (expiresInSeconds) => ({ ...admission("a"), hold: { id: "h", expiresInSeconds } });
 
@@ -52,6 +55,38 @@ test("forgotten reservation is not renewed, so one that waits gets its slot", as
   await eventually("the slot is free", () => collectGarbage() ?? successor);
   await waiting;
   await successor.settle();
+  assert.match(logger.lines.join("\n"), /was never settled/);
+});
+
+test("disposal warns of each mistake, and none hides another", async () => {
+  const logger = recordingLogger();
+  const own = new Client(node.url, { ...OPTIONS, logger });
+  for (const [amount, unit] of [
+    [7, "tokns"],
+    [7, "tokns"],
+    [7, "toks"],
+    [Number.MAX_SAFE_INTEGER, "tokens"],
+  ]) {
+    const reservation = await own.reserve("careless", { domain: "budget", costs: { tokens: 40 } });
+    reservation.add(amount, unit);
+    await reservation[Symbol.asyncDispose]();
+  }
+  await own.check("careless", { domain: "budget", costs: { tokenz: 1 } });
+  const expected = [/stay charged.*: tokens$/, /: tokns$/, /: toks$/, /was not settled.*status 400/, /: tokenz /];
+  assert.equal(logger.lines.length, expected.length, logger.lines.join("\n"));
+  for (const [index, pattern] of expected.entries()) assert.match(logger.lines[index], pattern);
+});
+
+test("adjustment grants or sets what is used, once", async () => {
+  const admin = new Client(node.adminUrl, OPTIONS);
+  const adjust = (options) => admin.adjust("default/budget", "adjusted", { name: "main", ...options });
+  const granted = await adjust({ id: "payment", grant: 500, note: "paid" });
+  assert.deepEqual([granted.period.remaining, granted.repeated, granted.before.granted], [10_500, false, 0]);
+  assert.equal((await adjust({ id: "payment", grant: 500 })).repeated, true);
+  assert.equal((await adjust({ id: "ticket", used: 100 })).period.remaining, 10_400);
+  for (const options of [{ id: "a" }, { id: "a", grant: 1, used: 1 }, { grant: 1 }, { id: "a", used: -1 }]) {
+    await assert.rejects(adjust(options), InvalidArgumentError);
+  }
 });
 
 test("renewal survives a failure, and a failed disposal only warns", async (t) => {

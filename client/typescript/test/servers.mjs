@@ -89,13 +89,23 @@ export async function startNode({ policies = [], isSecure = false } = {}) {
   return { url, adminUrl, port: env.SERVER_PORT, directory, stop, ...security };
 }
 
-function secure(directory, env) {
-  execFileSync(PROGRAM, ["certs", "--dir", join(directory, "certs")], { stdio: "pipe" });
+/** Writes a new `ca.crt`, and a node's files into `node`. */
+export function createCertificates(directory) {
+  execFileSync(PROGRAM, ["certs", "--dir", directory], { stdio: "pipe" });
+}
+
+/** Returns a token, and its line for `TOKENS_FILE`. */
+export function createToken() {
   const { stdout, stderr } = spawnSync(PROGRAM, ["token", "tests", "decide", "default"], { encoding: "utf8" });
+  return { token: stderr.split(/\s+/).reduce((a, b) => (b.length > a.length ? b : a)), line: stdout };
+}
+
+function secure(directory, env) {
+  createCertificates(join(directory, "certs"));
+  const { token, line } = createToken();
   env.SERVER_TLS_DIR = join(directory, "certs/node");
   env.TOKENS_FILE = join(directory, "tokens");
-  writeFileSync(env.TOKENS_FILE, stdout);
-  const token = stderr.split(/\s+/).reduce((a, b) => (b.length > a.length ? b : a));
+  writeFileSync(env.TOKENS_FILE, line);
   return { token, ca: readFileSync(join(directory, "certs/ca.crt"), "utf8") };
 }
 
@@ -112,9 +122,38 @@ export async function fakeNode(t, port, host) {
     const respond = (status, content, headers) => response.writeHead(status, headers).end(JSON.stringify(content));
     const responses = ids.map((id) => ({ status: 200, headers: {}, body: admission(id) }));
     const admit = (headers) => respond(200, body.requests ? { responses } : admission(ids[0]), headers);
-    return { path: request.url, body, ids, closed, respond, admit };
+    return { path: request.url, headers: request.headers, body, ids, closed, respond, admit };
   };
   return { url, port: server.address().port, next };
+}
+
+/**
+ * A node that passes each request to `node.handle`, which a test can replace. That returns `[status, body, headers]`,
+ * or nothing to leave the request without a response. By default it admits.
+ */
+export async function scriptedNode(t, port, host) {
+  const node = { requests: [], handle: admitAll };
+  node.server = createServer(async (incoming, response) => {
+    const body = incoming.method === "POST" ? await json(incoming).catch(() => ({})) : {};
+    const request = { path: incoming.url, headers: incoming.headers, socket: incoming.socket, body };
+    node.requests.push(request);
+    const [status, content, headers] = (await node.handle(request)) ?? [];
+    if (status) response.writeHead(status, headers).end(JSON.stringify(content));
+  });
+  node.url = await serve(t, node.server, port, host);
+  node.port = node.server.address().port;
+  return node;
+}
+
+export function admitAll({ body }) {
+  const responses = body.requests?.map(() => ({ status: 200, body: admission("a") }));
+  return [200, responses ? { responses } : admission("a")];
+}
+
+/** Returns a logger, whose `lines` are what it has got. */
+export function recordingLogger() {
+  const lines = [];
+  return { lines, warn: (line) => lines.push(line) };
 }
 
 /** Names its limit after the client, so that a test sees whose answer it has. */

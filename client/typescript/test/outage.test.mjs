@@ -1,0 +1,168 @@
+// Failing open, on a virtual clock.
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { Client, InvalidArgumentError, UnavailableError } from "quorate-client";
+import { virtualClock } from "./clock.mjs";
+import { admitAll, freePort, PACKAGE, recordingLogger, scriptedNode } from "./servers.mjs";
+
+const frozen = () => undefined;
+const noLeader = () => [503, { error: "no leader", code: "deadline_exceeded" }];
+const failsOpen = () => [200, { admitted: true, limits: [], unavailable: true }];
+const isProbe = ({ headers }) => headers["quorate-probe"] === "true";
+
+async function setUp(t, handle, options) {
+  const node = await scriptedNode(t);
+  node.handle = handle;
+  const [clock, logger, results] = [virtualClock(t), recordingLogger(), []];
+  const onResult = (result) => results.push(result);
+  const client = new Client(node.url, { onUnavailable: "allow", logger, onResult, ...options });
+  t.after(() => client.close());
+  return { node, clock, client, logger, results };
+}
+
+/** Returns a client that knows of an outage. */
+async function inOutage(t, handle = noLeader) {
+  const setup = await setUp(t, handle);
+  await setup.clock.measure(setup.client.check("first", { domain: "shop" }));
+  await setup.clock.advance(3600);
+  return setup;
+}
+
+for (const [name, handle] of Object.entries({ frozen, noLeader, failsOpen })) {
+  test(`${name}: known outage admits without sending, until a probe is answered`, async (t) => {
+    const { node, clock, client, logger, results } = await inOutage(t, handle);
+    const sent = node.requests.length;
+    // The clock stands still, so these cannot have waited.
+    const [decision, reservation] = [await client.check("a"), await client.reserve("a")];
+    await clock.advance(0);
+    assert.deepEqual([decision.admitted, decision.error.mayHaveHappened], [true, false]);
+    assert.ok(reservation.decision.unavailable);
+    assert.equal(node.requests.length, sent);
+    assert.deepEqual(
+      results.slice(1).map(({ operation, failedOpen }) => `${operation} ${failedOpen}`),
+      ["check client", "reserve client"],
+    );
+    await assert.rejects(client.check("a", { hits: 0.5 }), InvalidArgumentError);
+    await assert.rejects(client.reserve("x".repeat(300 << 10), { waitMs: 1 }), InvalidArgumentError);
+
+    const { domain, hits } = node.requests.findLast(isProbe).body;
+    assert.deepEqual([domain, hits], ["shop", 0]);
+    node.handle = admitAll;
+    await clock.advance(300);
+    assert.equal((await client.check("a")).unavailable, false);
+    const outageLines = logger.lines.filter((line) => /^the (cluster has an )?outage/.test(line));
+    assert.match(outageLines.join("\n"), /^the cluster has an outage.*shop\)\nthe outage has ended.*$/);
+    const probes = node.requests.filter(isProbe).length;
+    await clock.advance(1000);
+    assert.equal(node.requests.filter(isProbe).length, probes);
+  });
+}
+
+test("waiting check is released 3.5 s after a call has found the node overdue", async (t) => {
+  const { clock, client } = await setUp(t, frozen);
+  const first = client.check("a");
+  await clock.advance(500);
+  const { value, ms } = await clock.measure(client.check("b"));
+  assert.deepEqual([value.admitted, value.error.mayHaveHappened, ms], [true, true, 3550]);
+  assert.ok((await first).admitted);
+});
+
+test("calls that fail closed, reports and patient calls wait in a known outage", async (t) => {
+  const { clock, client } = await inOutage(t, frozen);
+  assert.equal((await clock.measure(client.check("a", { onUnavailable: "deny", timeoutMs: 200 }))).ms, 250);
+  assert.ok((await clock.measure(client.report("a", { timeoutMs: 200 }))).error.mayHaveHappened);
+  assert.ok((await clock.measure(client.check("a", { timeoutMs: 8000 }))).ms > 2000);
+});
+
+test("client that fails closed sends no probes", async (t) => {
+  const { node, clock, client } = await setUp(t, noLeader, { onUnavailable: "deny" });
+  await client.check("a");
+  await clock.advance(1000);
+  assert.equal(node.requests.length, 1);
+});
+
+for (const [status, code] of [
+  [401, "unauthenticated"],
+  [503, "disk_full"],
+]) {
+  test(`probe that gets ${code} ends the outage`, async (t) => {
+    const { node, clock, client } = await inOutage(t);
+    node.handle = () => [status, { error: "no", code }];
+    await clock.advance(300);
+    const { value, error } = await clock.measure(client.check("a"));
+    assert.equal((error ?? value.error).code, code);
+    const sent = node.requests.length;
+    await clock.advance(500);
+    assert.equal(node.requests.length, sent);
+  });
+}
+
+test("pause of the process does not count towards an outage", async (t) => {
+  const { node, clock, client } = await inOutage(t);
+  clock.skip(2500);
+  assert.ok((await client.check("stale timer")).error.mayHaveHappened);
+  await clock.advance(1000);
+  node.handle = (request) => (isProbe(request) ? noLeader() : admitAll(request));
+  assert.equal((await client.check("started again")).unavailable, false);
+});
+
+test("probes stop after a minute without calls, and on close", async (t) => {
+  const { node, clock, client } = await inOutage(t);
+  const assertNoProbes = async () => {
+    const sent = node.requests.length;
+    await clock.advance(600);
+    assert.equal(node.requests.length, sent);
+  };
+  await clock.advance(57_000, 1500);
+  await assertNoProbes();
+  assert.ok((await client.check("a")).error.mayHaveHappened);
+  client.close();
+  await assertNoProbes();
+  await assert.rejects(client.reserve("a"), { name: "AbortError", clientClosed: true });
+});
+
+test("tiny timeout of a call fails open only if the nodes are down", async (t) => {
+  const { clock, client } = await setUp(t, frozen);
+  const { error } = await clock.measure(client.check("a", { timeoutMs: 1 }));
+  assert.ok(error instanceof UnavailableError);
+  assert.ok((await clock.measure(client.check("a", { timeoutMs: 100 }))).value.admitted);
+
+  const options = { onUnavailable: "allow", logger: recordingLogger() };
+  const refused = new Client(`http://127.0.0.1:${await freePort()}`, options);
+  t.after(() => refused.close());
+  assert.ok((await clock.measure(refused.check("a", { timeoutMs: 1 }))).value.admitted);
+});
+
+test("policy that fails open reaches the hook and the log", async (t) => {
+  const { client, logger, results } = await setUp(t, failsOpen, { onUnavailable: "deny" });
+  for (const domain of ["shop", "shop", "blog"]) await client.check("secret", { domain });
+  assert.deepEqual(
+    results.map(({ failedOpen }) => failedOpen),
+    ["policy", "policy", "policy"],
+  );
+  assert.match(logger.lines.join("\n"), /^.*without a decision.*shop\)\n.*blog\)$/);
+});
+
+test("probes do not keep the process alive, even while they connect", async (t) => {
+  // A server that accepts nothing. Once its backlog is full, connections to it hang.
+  const port = await freePort();
+  const server = `require("node:net").createServer().listen({ port: ${port}, host: "127.0.0.1", backlog: 1 }, () => {
+    require("node:fs").writeSync(1, "listening");
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120000);
+    process.exit();
+  })`;
+  const child = spawn(process.execPath, ["-e", server], { stdio: ["ignore", "pipe", "inherit"] });
+  t.after(() => child.kill("SIGKILL"));
+  await once(child.stdout, "data");
+  const fillers = [1, 2, 3].map(() => connect(port, "127.0.0.1").on("error", () => {}));
+  t.after(() => fillers.map((socket) => socket.destroy()));
+  const program = `new (require("quorate-client").Client)("http://127.0.0.1:${port}", { onUnavailable: "allow", timeoutMs: 1500 })
+    .check("a", { timeoutMs: 600 })`;
+  // Probes would go on for a minute.
+  await promisify(execFile)(process.execPath, ["-e", program], { cwd: PACKAGE, timeout: 45_000 });
+});
