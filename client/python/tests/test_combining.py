@@ -115,16 +115,29 @@ def test_nobody_collects_behind_a_stalled_request(
     callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("quorate._combiner.STALLED_SECONDS", 0)
-    callers.in_flight()
+    stalled, _ = callers.in_flight()
     callers.check("a")
-    assert gate.next().clients == "a"
+    assert (gate.next().clients, stalled.done()) == ("a", False)
+
+
+def test_nobody_collects_behind_a_request_that_was_overtaken(
+    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    overtaken, _ = callers.in_flight()
+    with monkeypatch.context() as briefly:
+        briefly.setattr("quorate._combiner.COLLECT_SECONDS_MAX", 0)
+        later = callers.check("later")
+        gate.next().answer(200, ADMITTED)
+        assert later.result()
+    callers.check("a")
+    assert (gate.next().clients, overtaken.done()) == ("a", False)
 
 
 def test_checks_that_wait_at_a_node_leave_turns_for_others(
     callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("quorate._queues.TURNS_MAX", 2)
-    monkeypatch.setattr("quorate._combiner.SINGLE_MAX", 1)
+    monkeypatch.setattr("quorate._combiner.STALLED_MAX", 1)
     monkeypatch.setattr("quorate._combiner.STALLED_SECONDS", 0)
     callers.in_flight()
     callers.check("closed")

@@ -16,8 +16,10 @@ import pytest
 from quorate import AsyncClient, Client, Decision, Denied, NotAcquired, Settled
 
 from .cluster import HTTP, Cluster, free_port
+from .either_client import Connect
 from .fake_node import FakeNode
-from .waiting import eventually, until
+from .gate import ADMITTED, Gate
+from .waiting import PATIENCE, eventually, until
 
 
 @pytest.fixture
@@ -94,6 +96,23 @@ def test_crowd_without_answers_gives_up_and_has_a_bound(monkeypatch: pytest.Monk
     assert all(f"127.0.0.1:{port}/v1/check" in error for error in errors[:2])
     assert all("no node has answered the calls before it" in error for error in errors[2:7])
     assert all("5 calls of this client wait already" in error for error in errors[7:])
+
+
+@pytest.mark.usefixtures("two_turns")
+def test_calls_at_a_silent_node_leave_their_turns_to_calls_for_others(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with Gate("") as first, Gate("") as second:
+        caller = connect([first.url, second.url], timeout=3 * PATIENCE, combine=False)
+        silent, other = (first, second) if caller.client._nodes.in_order()[0].url == first.url else (second, first)
+        with monkeypatch.context() as slowly:
+            slowly.setattr("quorate._nodes.OVERDUE_SECONDS", PATIENCE)
+            for _ in range(2):
+                caller.check("stuck")
+                silent.next()
+        check = caller.check("queued")
+        other.next().answer(200, ADMITTED)
+        assert check.result()
 
 
 @pytest.mark.usefixtures("two_turns")

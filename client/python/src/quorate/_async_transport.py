@@ -52,7 +52,7 @@ class AsyncTransport:
     def __init__(self, options: Options, combine: bool) -> None:
         self._options = options
         self._connections = Connections(lambda tls: httpx.AsyncClient(**for_one_connection(tls)))
-        self._queues = Queues()
+        self._queues = Queues(options.nodes)
         self._combiner = Combiner() if combine else None
         self._started: dict[asyncio.Task[None], anyio.CancelScope] = {}
         """The tasks of `start`, which `aclose` cancels."""

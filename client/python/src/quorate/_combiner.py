@@ -24,9 +24,9 @@ from ._steps import NO_ANSWER, Failure, Reply, Send
 COLLECT_SECONDS_MAX = 0.005
 """How long a batch waits for a request in flight, so that a stalled one delays nobody."""
 STALLED_SECONDS = 0.1
-"""No batch waits for a request that has been in flight for this long."""
-SINGLE_MAX = 30
-"""With this many requests in flight, even a single check gets the combined form. A node without a quorum then hands it
+"""A request is stalled after this time, or when a later one has ended. No batch waits for it then."""
+STALLED_MAX = 4
+"""With this many stalled requests, even a single check gets the combined form. A node without a quorum then hands it
 back if it fails closed, so such checks cannot take all turns while they wait."""
 BATCH_BYTES_MAX = 256 << 10
 """The size of a batch's checks. Each check has a turn, so `TURNS_MAX` bounds their number."""
@@ -69,7 +69,7 @@ class Combiner:
         # A signal handler may make a check in a thread that is in here.
         self._mutex = threading.RLock()
         self._in_flight: dict[Check | Batch, tuple[Node, float]] = {}
-        """With the time until which checks are collected behind them."""
+        """With the time from which they are stalled."""
         self._collecting: dict[Node, Batch] = {}
         self._older_until: dict[Node, float] = {}
 
@@ -99,7 +99,7 @@ class Combiner:
                 return
             now = time.monotonic()
             is_lone = not any(other == node and now < until for other, until in self._in_flight.values())
-            if is_lone and len(self._in_flight) < SINGLE_MAX:
+            if is_lone and self._may_send_singly(now, check):
                 self._in_flight[check] = node, now + STALLED_SECONDS
                 return
             batch = self._collecting.get(node)
@@ -112,6 +112,9 @@ class Combiner:
                 batch.waiting.append(check)
                 if is_lone:
                     self._close(batch)
+
+    def _may_send_singly(self, now: float, request: Check | Batch) -> bool:
+        return sum(other is not request and at <= now for other, (_, at) in self._in_flight.items()) < STALLED_MAX
 
     def _leave(self, check: Check) -> None:
         """Ends a caller's attempt. If its check is not sent yet, it never will be."""
@@ -146,8 +149,13 @@ class Combiner:
             batch.due.set()
 
     def _end_flight(self, request: Check | Batch) -> None:
-        node, _ = self._in_flight.pop(request, (None, 0.0))
-        if node is not None and node in self._collecting:
+        if (flight := self._in_flight.pop(request, None)) is None:
+            return
+        node, stalls_at = flight
+        for other, (other_node, other_stalls_at) in list(self._in_flight.items()):
+            if other_node == node and other_stalls_at < stalls_at:
+                self._in_flight[other] = node, 0.0
+        if node in self._collecting:
             self._close(self._collecting[node])
 
     async def _send_batch(self, batch: Batch, io: Io) -> None:
@@ -159,7 +167,7 @@ class Combiner:
             if not checks:
                 return
             batch.is_sent = True
-            is_single = len(checks) == 1 and len(self._in_flight) <= SINGLE_MAX
+            is_single = len(checks) == 1 and self._may_send_singly(now, batch)
             unanswered = Failure(
                 f"{checks[0].step.url}: no answer arrived in time", may_have_arrived=True, is_timeout=True
             )

@@ -133,6 +133,10 @@ class Nodes:
         before = time.monotonic() - OVERDUE_SECONDS
         return [node for node, since in self._silent_since.copy().items() if since <= before and node in self._nodes]
 
+    def are_all_overdue(self) -> bool:
+        """Whether a call has no other node to go to."""
+        return set(self._nodes) <= set(self.overdue())
+
     def is_any_healthy(self) -> bool:
         """Whether a node is neither overdue nor has failed recently."""
         return any(self._rank(node) == HEALTHY for node in self._nodes)

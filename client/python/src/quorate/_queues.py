@@ -8,10 +8,13 @@ from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from ._nodes import Node, Nodes
 from ._steps import Failure, Line, Served, Turn
 
 TURNS_MAX = 100
 """Calls of one queue that are served at the same time. Each needs a connection."""
+STUCK_MAX = 300
+"""Further calls of one queue that may wait for an overdue node, so that they do not block the way to the others."""
 WAITING_MAX = 10_000
 """Calls that wait in one queue. Further ones fail at once."""
 SLEEP_MAX = 60.0
@@ -23,9 +26,22 @@ class Queue:
     """Calls that are served in the order in which they came. Nobody waits while a turn is free."""
 
     served: set[Ticket] = field(default_factory=set)
+    stuck: set[Ticket] = field(default_factory=set)
+    """Those of `served` that take no turn any more."""
     waiting: OrderedDict[Ticket, None] = field(default_factory=OrderedDict)
     moved_at: float = float("-inf")
     """When a call of this queue last got through to a node."""
+
+    def has_free_turn(self) -> bool:
+        """Whether another call may be served."""
+        return len(self.served) - len(self.stuck) < TURNS_MAX
+
+    def serve_waiting(self) -> None:
+        """Gives the free turns to the calls that wait."""
+        while self.waiting and self.has_free_turn():
+            following, _ = self.waiting.popitem(last=False)
+            self.served.add(following)
+            following.wake()
 
 
 class Ticket:
@@ -36,6 +52,8 @@ class Ticket:
         self.wake = wake
         self.queue: Queue | None = None
         """None if it was full."""
+        self.node: Node | None = None
+        """Where the call has sent its latest request."""
         self._came_at = time.monotonic()
 
     def sleep(self) -> float:
@@ -63,7 +81,8 @@ class Ticket:
 class Queues:
     """The queues that have calls in them, by name. Threads may share it."""
 
-    def __init__(self) -> None:
+    def __init__(self, nodes: Nodes) -> None:
+        self._nodes = nodes
         # The garbage collector or a signal may end a `with` block in a thread that is in here.
         self._mutex = threading.RLock()
         self._queues: dict[str, Queue] = {}
@@ -75,10 +94,25 @@ class Queues:
             if len(queue.waiting) >= WAITING_MAX:
                 return
             ticket.queue = queue
-            if len(queue.served) < TURNS_MAX:
+            if queue.has_free_turn():
                 queue.served.add(ticket)
             else:
                 queue.waiting[ticket] = None
+
+    def pass_stuck_calls(self, ticket: Ticket) -> None:
+        """Frees the turns of calls at overdue nodes for those that wait in this ticket's queue, if a node is left."""
+        queue = ticket.queue
+        if (
+            queue is None
+            or not queue.waiting
+            or not (overdue := self._nodes.overdue())
+            or self._nodes.are_all_overdue()
+        ):
+            return
+        with self._mutex:
+            stuck = [other for other in queue.served - queue.stuck if other.node in overdue]
+            queue.stuck.update(stuck[: STUCK_MAX - len(queue.stuck)])
+            queue.serve_waiting()
 
     def leave(self, ticket: Ticket | None) -> None:
         """Removes a call, if it is still there, and serves the next one."""
@@ -87,10 +121,8 @@ class Queues:
         with self._mutex:
             queue.waiting.pop(ticket, None)
             queue.served.discard(ticket)
-            while queue.waiting and len(queue.served) < TURNS_MAX:
-                following, _ = queue.waiting.popitem(last=False)
-                queue.served.add(following)
-                following.wake()
+            queue.stuck.discard(ticket)
+            queue.serve_waiting()
             if not queue.served and self._queues.get(ticket.step.queue) is queue:
                 del self._queues[ticket.step.queue]
 
@@ -113,6 +145,11 @@ class Places:
             self._line = ticket
         self._queues.join(ticket)
         return ticket
+
+    def note_node(self, node: Node) -> None:
+        """Notes where the call sends a request."""
+        if self._turn is not None:
+            self._turn.node = node
 
     def note_progress(self) -> None:
         """Notes that the call got through to a node."""

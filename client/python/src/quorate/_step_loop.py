@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from ._calls import Call
 from ._combiner import Combiner
 from ._io import Io
+from ._nodes import OVERDUE_SECONDS
 from ._patience import Patience
 from ._queues import Places, Queues
 from ._steps import Event, Failure, Line, Pause, Send, Steps, Turn
@@ -55,7 +57,7 @@ async def take_steps(
                     if call:
                         call.note_attempt(event)
             else:
-                event = await _queue(step, places, patience)
+                event = await _queue(step, queues, places, patience)
     finally:
         places.leave()
         # Steps that were cancelled learn it now, and not when the garbage collector finds them.
@@ -63,16 +65,21 @@ async def take_steps(
 
 
 def _send(step: Send, places: Places, combiner: Combiner | None, patience: Patience) -> Awaitable[Event]:
+    places.note_node(step.node)
     if combiner is not None and step.is_check and not step.is_alone:
         return combiner.send(step, places, patience)
     return patience.send(step, places)
 
 
-async def _queue(step: Turn | Line, places: Places, patience: Patience) -> Event:
+async def _queue(step: Turn | Line, queues: Queues, places: Places, patience: Patience) -> Event:
     woken = patience.io.signal()
     ticket = places.join(step, woken.set)
+    # The calls before it may be stuck at a node that is not overdue yet. One early wake is enough for that.
+    seconds_max = OVERDUE_SECONDS
     while seconds := ticket.sleep():
-        await patience.wait(woken, seconds)
+        queues.pass_stuck_calls(ticket)
+        await patience.wait(woken, min(seconds, seconds_max))
+        seconds_max = math.inf
         if patience.is_over():
             return RELEASED
     return ticket.outcome()

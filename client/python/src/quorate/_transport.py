@@ -50,7 +50,7 @@ class SyncTransport:
     def __init__(self, options: Options, combine: bool) -> None:
         self._options = options
         self._connections = Connections(lambda tls: httpx.Client(**for_one_connection(tls)))
-        self._queues = Queues()
+        self._queues = Queues(options.nodes)
         self._combiner = Combiner() if combine else None
         self.held: set[Holding] = set()
         """What `close` gives back."""
