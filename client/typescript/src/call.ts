@@ -136,8 +136,12 @@ export class Call {
     }
     const hasWaited = this.#hasFairTime() || nodes.all.every((node) => this.#failures.hasFailed(node));
     if (this.spec.failsOpen && !hasWaited) {
-      const advice = `a timeoutMs of ${this.#timeoutMs} is too short to fail open; use ${FAIR_TIME_MS} or set it on the client`;
-      throw new TooHastyError(advice, mayHaveHappened, code);
+      const advice = `use at least ${FAIR_TIME_MS}, or set it on the client`;
+      throw new TooHastyError(
+        `a timeoutMs of ${this.#timeoutMs} is too short to fail open; ${advice}`,
+        mayHaveHappened,
+        code,
+      );
     }
     throw new UnavailableError(reason ?? "the timeout is too short", mayHaveHappened, code);
   }

@@ -161,8 +161,9 @@ test("probes do not keep the process alive, even while they connect", async (t) 
   await once(child.stdout, "data");
   const fillers = [1, 2, 3].map(() => connect(port, "127.0.0.1").on("error", () => {}));
   t.after(() => fillers.map((socket) => socket.destroy()));
-  const program = `new (require("quorate-client").Client)("http://127.0.0.1:${port}", { onUnavailable: "allow", timeoutMs: 1500 })
-    .check("a", { timeoutMs: 600 })`;
+  // The first connection fails after 500 ms, so a probe is connecting when the check ends.
+  const program = `const { Client } = require("quorate-client");
+    new Client("http://127.0.0.1:${port}", { onUnavailable: "allow", timeoutMs: 1500 }).check("a")`;
   // Probes would go on for a minute.
   await promisify(execFile)(process.execPath, ["-e", program], { cwd: PACKAGE, timeout: 45_000 });
 });
