@@ -2,21 +2,32 @@
 //! protocol.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use quorate_client::{
-    Account, Change, Check, CodedError, Decision, Error, Events, Figures, LimitState, OnUnavailable, Period, Report,
-    Settlement,
+    Account, AddressKey, Change, Check, CodedError, Decision, Error, Events, Figures, LimitState, OnUnavailable,
+    Outcome, Period, Report, Settlement,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
+
+#[path = "../tests/integration/log.rs"]
+mod log;
+
+/// How long the driver waits for calls in flight.
+const DRAIN_TIMEOUT: Duration = Duration::from_mins(1);
 
 type Client = quorate_client::Client<CodedError>;
 type Reservation = quorate_client::Reservation<CodedError>;
 type Entries = BTreeMap<String, String>;
 type Costs = BTreeMap<String, u64>;
+/// How often the hook of a client has seen each outcome.
+type Observed = Arc<Mutex<BTreeMap<&'static str, u64>>>;
 
 #[derive(Deserialize)]
 #[serde(tag = "op", rename_all = "camelCase")]
@@ -25,12 +36,17 @@ enum Operation {
     Check(Request),
     Report(Request),
     Reserve(Request),
-    Settle { reservation: u64, hits: Option<u64>, costs: Option<Costs> },
+    Settle(Settle),
     Account { client: u64, policy: String, key: Entries },
     Adjust(Adjust),
     Periods(List),
     Events { client: u64, namespace: String, after: String },
     Cancel { call: u64 },
+    Observed { client: u64 },
+    Warnings,
+    Close { client: u64, wait: Option<bool> },
+    AddressKey { address: String },
+    Load(Request),
 }
 
 #[derive(Deserialize)]
@@ -57,6 +73,18 @@ struct Request {
     exactly_once: bool,
     limit: Option<Limit>,
     ttl_ms: u64,
+    deadline_ms: Option<u64>,
+    rate: f64,
+    seconds: f64,
+}
+
+#[derive(Deserialize)]
+struct Settle {
+    reservation: u64,
+    hits: Option<u64>,
+    costs: Option<Costs>,
+    #[serde(default)]
+    quietly: bool,
 }
 
 #[derive(Deserialize)]
@@ -87,20 +115,31 @@ struct List {
     complete: bool,
 }
 
-/// The `ok` of a call, and the reservation that it made.
-struct Done(Value, Option<Reservation>);
+/// How a call has ended, unless the library returned an error.
+enum Done {
+    Value(Value),
+    Reserved(Box<Reserved>),
+    Cancelled,
+}
+
+struct Reserved {
+    reservation: Reservation,
+    client: Client,
+}
 
 /// What earlier calls have left, by their numbers.
 #[derive(Default)]
 struct Driver {
     clients: HashMap<u64, Client>,
-    reservations: HashMap<u64, Reservation>,
+    observed: HashMap<u64, Observed>,
+    reservations: HashMap<u64, Reserved>,
     running: HashMap<u64, AbortHandle>,
     tasks: JoinSet<(u64, Result<Done, CodedError>)>,
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    log::record();
     let (sender, mut lines) = mpsc::channel(1);
     std::thread::spawn(move || std::io::stdin().lines().try_for_each(|line| sender.blocking_send(line)));
     let mut driver = Driver::default();
@@ -132,12 +171,16 @@ impl Driver {
         // What does not fit the library's types, such as a negative cost, does not compile in a user's program.
         match serde_json::from_value(call).map_err(invalid)? {
             Operation::Client(settings) => {
-                self.clients.insert(number, settings.client()?);
+                let observed = Observed::default();
+                self.clients.insert(number, settings.client(Arc::clone(&observed))?);
+                self.observed.insert(number, observed);
                 self.finish(number, Ok(json!({}).into()));
             }
             Operation::Check(request) => {
-                let (client, check) = (self.client(request.client)?, request.check()?);
-                self.spawn(number, async move { Ok(decision(&client.check(check).await?).into()) });
+                let check = check_within(self.client(request.client)?, request.deadline_ms, request.check()?);
+                self.spawn(number, async {
+                    Ok(check.await.transpose()?.map_or(Done::Cancelled, |it| decision(&it).into()))
+                });
             }
             Operation::Report(request) => {
                 let (client, report) = (self.client(request.client)?, request.report()?);
@@ -146,11 +189,14 @@ impl Driver {
             Operation::Reserve(request) => {
                 let (client, ttl) = (self.client(request.client)?, Duration::from_millis(request.ttl_ms));
                 let reserve = client.reserve(request.check()?).ttl(ttl).renewed();
-                self.spawn(number, async { reserve.await.map(|it| Done(decision(it.decision()), Some(it))) });
+                self.spawn(number, async {
+                    Ok(Done::Reserved(Box::new(Reserved { reservation: reserve.await?, client })))
+                });
             }
-            Operation::Settle { reservation, hits, costs } => {
-                let reservation = self.reservations.remove(&reservation).ok_or_else(|| invalid("no reservation"))?;
-                self.spawn(number, settle(reservation, hits, costs.unwrap_or_default()));
+            Operation::Settle(settle) => {
+                let reserved =
+                    self.reservations.remove(&settle.reservation).ok_or_else(|| invalid("no reservation"))?;
+                self.spawn(number, settle.send(reserved));
             }
             Operation::Account { client, policy, key } => {
                 let accounts = self.client(client)?.accounts(&policy);
@@ -168,6 +214,20 @@ impl Driver {
                 self.spawn(number, first_events(self.client(client)?.events(&namespace).after(after)));
             }
             Operation::Cancel { call } => self.cancel(number, call),
+            Operation::Observed { client } => {
+                let counts = json!(*self.observed.get(&client).ok_or_else(|| invalid("no client"))?.lock());
+                self.finish(number, Ok(counts.into()));
+            }
+            Operation::Warnings => self.finish(number, Ok(json!({ "lines": log::warnings() }).into())),
+            Operation::Close { client, wait } => {
+                self.spawn(number, close(self.client(client)?, wait.unwrap_or_default()));
+            }
+            Operation::AddressKey { address } => {
+                // An `IpAddr` has no zone.
+                let address = address.split('%').next().unwrap_or_default().parse().map_err(invalid)?;
+                self.finish(number, Ok(json!({ "key": AddressKey::new().of(address) }).into()));
+            }
+            Operation::Load(request) => self.spawn(number, load(self.client(request.client)?, request)),
         }
         Ok(())
     }
@@ -183,16 +243,21 @@ impl Driver {
     fn cancel(&mut self, number: u64, call: u64) {
         if let Some(task) = self.running.remove(&call) {
             task.abort();
-            println!("{}", json!({ "n": call, "error": { "kind": "cancelled", "message": "it was dropped" } }));
+            self.finish(call, Ok(Done::Cancelled));
         }
         self.finish(number, Ok(json!({}).into()));
     }
 
     fn finish(&mut self, number: u64, result: Result<Done, CodedError>) {
         let line = match result {
-            Ok(Done(ok, reservation)) => {
-                self.reservations.extend(reservation.map(|reservation| (number, reservation)));
+            Ok(Done::Value(ok)) => json!({ "n": number, "ok": ok }),
+            Ok(Done::Reserved(reserved)) => {
+                let ok = decision(reserved.reservation.decision());
+                self.reservations.insert(number, *reserved);
                 json!({ "n": number, "ok": ok })
+            }
+            Ok(Done::Cancelled) => {
+                json!({ "n": number, "error": { "kind": "cancelled", "message": "it was dropped" } })
             }
             Err(failure) => json!({ "n": number, "error": error(&failure) }),
         };
@@ -202,12 +267,13 @@ impl Driver {
 
 impl From<Value> for Done {
     fn from(ok: Value) -> Self {
-        Self(ok, None)
+        Self::Value(ok)
     }
 }
 
 impl Settings {
-    fn client(self) -> Result<Client, CodedError> {
+    fn client(self, observed: Observed) -> Result<Client, CodedError> {
+        observed.lock().extend(["admitted", "denied", "openByClient", "openByPolicy", "failed"].map(|name| (name, 0)));
         let on_unavailable = match self.on_unavailable.as_str() {
             "allow" => OnUnavailable::Allow,
             "deny" => OnUnavailable::Deny,
@@ -217,7 +283,8 @@ impl Settings {
             .endpoints(self.urls)
             .deadline(Duration::from_millis(self.timeout_ms))
             .combine(self.combine)
-            .on_unavailable(on_unavailable);
+            .on_unavailable(on_unavailable)
+            .observe(move |call| *observed.lock().entry(outcome(call.outcome)).or_default() += 1);
         if self.prefer_leader {
             builder = builder.prefer_leader();
         }
@@ -288,18 +355,75 @@ impl List {
     }
 }
 
-async fn settle(reservation: Reservation, hits: Option<u64>, costs: Costs) -> Result<Done, CodedError> {
-    if let Some(hits) = hits {
-        reservation.add(hits);
+impl Settle {
+    async fn send(self, Reserved { reservation, client }: Reserved) -> Result<Done, CodedError> {
+        if let Some(hits) = self.hits {
+            reservation.add(hits);
+        }
+        for (unit, cost) in self.costs.unwrap_or_default() {
+            reservation.add_cost(&unit, cost);
+        }
+        if self.quietly {
+            drop(reservation);
+            client.drain(DRAIN_TIMEOUT).await;
+            return Ok(json!({}).into());
+        }
+        let settled = reservation.settle_by_unit().await?;
+        let mut ok = settlement(settled.hits);
+        ok["costs"] = settled.costs.into_iter().map(|(unit, cost)| (unit, settlement(cost))).collect();
+        ok["unusedCosts"] = settled.unused_costs.into();
+        Ok(ok.into())
     }
-    for (unit, cost) in costs {
-        reservation.add_cost(&unit, cost);
+}
+
+/// `None` if the caller's own deadline ends the check.
+async fn check_within(client: Client, deadline_ms: Option<u64>, check: Check) -> Option<Result<Decision, CodedError>> {
+    match deadline_ms {
+        Some(millis) => tokio::time::timeout(Duration::from_millis(millis), client.check(check)).await.ok(),
+        None => Some(client.check(check).await),
     }
-    let settled = reservation.settle_by_unit().await?;
-    let mut ok = settlement(settled.hits);
-    ok["costs"] = settled.costs.into_iter().map(|(unit, cost)| (unit, settlement(cost))).collect();
-    ok["unusedCosts"] = settled.unused_costs.into();
-    Ok(ok.into())
+}
+
+async fn close(client: Client, wait: bool) -> Result<Done, CodedError> {
+    client.close();
+    if wait {
+        client.drain(DRAIN_TIMEOUT).await;
+    }
+    Ok(json!({}).into())
+}
+
+/// Starts checks at even intervals, whether or not earlier ones have ended.
+async fn load(client: Client, request: Request) -> Result<Done, CodedError> {
+    let Request { rate, seconds, deadline_ms, .. } = request;
+    let (check, begin, mut samples) = (request.check()?, Instant::now(), JoinSet::new());
+    for offset in (0_u32..).map(|number| f64::from(number) / rate).take_while(|offset| *offset < seconds) {
+        tokio::time::sleep_until(begin + Duration::try_from_secs_f64(offset).map_err(invalid)?).await;
+        let (check, date, start) =
+            (check_within(client.clone(), deadline_ms, check.clone()), SystemTime::now(), Instant::now());
+        samples.spawn(async move {
+            let outcome = match check.await {
+                Some(Ok(Decision { admitted: true, is_unavailable: false, .. })) => "admit",
+                Some(Ok(Decision { admitted: false, is_unavailable: false, .. })) => "deny",
+                Some(Ok(Decision { admitted: true, .. })) => "open",
+                Some(Ok(_)) => "closed",
+                Some(Err(_)) | None => "error",
+            };
+            let millis = |span: Duration| span.as_secs_f64() * 1000.0;
+            (millis(date.duration_since(UNIX_EPOCH).unwrap_or_default()), millis(start.elapsed()), outcome)
+        });
+    }
+    let mut samples = samples.join_all().await;
+    samples.sort_by(|a, b| a.0.total_cmp(&b.0));
+    Ok(json!({ "samples": samples }).into())
+}
+
+fn outcome(outcome: Outcome<'_>) -> &'static str {
+    match outcome {
+        Outcome::Decided(_) => outcome.name(),
+        Outcome::OpenByClient(_) => "openByClient",
+        Outcome::OpenByPolicy(_) => "openByPolicy",
+        _ => "failed",
+    }
 }
 
 async fn first_events(mut events: Events<CodedError>) -> Result<Done, CodedError> {
@@ -415,6 +539,7 @@ fn error(CodedError { error, code, .. }: &CodedError) -> Value {
         }
         Error::Denied(denial) => json!({ "kind": "denied", "decision": decision(denial) }),
         Error::MissedEvents { oldest } => json!({ "kind": "missedEvents", "oldest": oldest }),
+        Error::Closed => json!({ "kind": "closed" }),
         _ => json!({ "kind": "other" }),
     };
     fields["message"] = error.to_string().into();

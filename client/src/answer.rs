@@ -34,6 +34,8 @@ pub(crate) enum Failure {
     Unknown(String),
     /// The node answered with an error of its own.
     Undecided(String, Box<Answer>),
+    /// The node got no decision, and admitted the request because its policies fail open.
+    FailedOpen(Box<Answer>),
 }
 
 impl Answer {
@@ -51,6 +53,22 @@ impl Answer {
     /// Parses the body if the status is 200. Any other status is a refusal.
     pub fn parse_ok<T: DeserializeOwned>(&self) -> Result<T, CodedError> {
         if self.status == StatusCode::OK { Ok(self.parse()?) } else { Err(self.refused()) }
+    }
+
+    /// Whether its status is that of an admission or a denial.
+    pub fn has_decision(&self) -> bool {
+        matches!(self.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS)
+    }
+
+    /// Whether it says `unavailable`.
+    pub fn has_failed_open(&self) -> bool {
+        #[derive(Deserialize)]
+        struct Body {
+            unavailable: bool,
+        }
+        // The search spares almost all decisions a second parse.
+        str::from_utf8(&self.body).is_ok_and(|text| text.contains("unavailable"))
+            && self.parse::<Body>().is_ok_and(|body| body.unavailable)
     }
 
     /// The error that this answer is.
@@ -89,6 +107,7 @@ impl Failure {
             Self::NotSent(reason) => Self::NotSent(reason.clone()),
             Self::Unknown(reason) => Self::Unknown(reason.clone()),
             Self::Undecided(reason, answer) => Self::Undecided(reason.clone(), Box::new(answer.copy())),
+            Self::FailedOpen(answer) => Self::FailedOpen(Box::new(answer.copy())),
         }
     }
 }

@@ -128,6 +128,10 @@ impl Check {
         self.id.is_some() || (self.hits == 0 && self.costs.values().all(|cost| *cost == 0))
     }
 
+    pub(crate) fn domain_name(&self) -> &str {
+        &self.domain
+    }
+
     pub(crate) fn requested_hits(&self) -> i64 {
         self.hits
     }

@@ -1,22 +1,27 @@
 //! The client and its settings.
 
 use std::marker::PhantomData;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, Response};
+use http::Response;
 
-use crate::calls::{Call, Caller, Order};
+use crate::calls::Caller;
 use crate::connection::Connections;
-use crate::credentials::{Identity, Source, authorization};
-use crate::decision_body::{read_decision, read_report};
+use crate::credential_files::CredentialFiles;
+use crate::credentials::{Identities, Identity, Source, authorization};
 use crate::error::FailsWith;
+use crate::hook::Hook;
 use crate::nodes::Nodes;
 use crate::origin::Origin;
+use crate::probes::Prober;
+use crate::throttle::Throttle;
+use crate::transport::Transport;
 use crate::{
-    Accounts, Check, CodedError, Credentials, Decision, Download, Error, ErrorType, Events, LockRequest, OnUnavailable,
-    Report, ReservationRequest, tls,
+    Accounts, Call, Check, CodedError, Credentials, Decision, Download, Error, ErrorType, Events, LockRequest,
+    Observation, OnUnavailable, Report, ReservationRequest, deciding, tls,
 };
 
 /// A second longer than nodes wait for a decision, which is longer than the election of a leader takes.
@@ -37,7 +42,7 @@ const CONNECT_ONCE_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Its calls fail with `E`, which is [`Error`] unless you ask for [error codes](Client::with_error_codes).
 #[derive(Clone)]
 pub struct Client<E = Error> {
-    caller: Arc<Caller>,
+    pub(crate) caller: Arc<Caller>,
     fails_with: FailsWith<E>,
 }
 
@@ -78,16 +83,11 @@ impl<E: ErrorType> Client<E> {
     /// Dropping the future cancels only this check. If it was not sent yet, it never is.
     ///
     /// # Errors
-    /// [`Error::Refused`], and [`Error::Unavailable`] unless [`OnUnavailable`] says otherwise.
+    /// [`Error::Unavailable`] unless [`OnUnavailable`] says otherwise. [`Error::Refused`], [`Error::Closed`], and
+    /// [`Error::Invalid`] if the [credentials](ClientBuilder::credentials) cannot be used.
     pub async fn check(&self, check: impl Into<Check>) -> Result<Decision, E> {
         let check = check.into().with_id(false);
-        let call = Call::check(&check)?;
-        let decision = self.caller.call(&call).await.and_then(|mut answer| read_decision(&mut answer, &check));
-        match (decision, self.caller.on_unavailable) {
-            (Err(coded), OnUnavailable::Deny) if coded.error.is_unavailable() => Ok(Decision::unavailable(false)),
-            (Err(coded), OnUnavailable::Allow) if coded.error.is_unavailable() => Ok(Decision::unavailable(true)),
-            (decision, _) => Ok(decision?),
-        }
+        Ok(deciding::check(&self.caller, &check).await?)
     }
 
     /// Charges an estimate now, and what was really used later. Await the request to get a
@@ -104,10 +104,7 @@ impl<E: ErrorType> Client<E> {
     /// [`Error::Refused`], and [`Error::Unavailable`] whatever [`OnUnavailable`] says. To send the report again
     /// yourself, give it an [`id`](Report::id).
     pub async fn report(&self, report: Report) -> Result<Decision, E> {
-        let check = report.0.with_id(true);
-        let call = Call::new(Method::POST, "/v1/report").json(&check)?.repeatable(true);
-        let mut answer = self.caller.call(&call).await?;
-        Ok(read_report(&mut answer, &check)?)
+        Ok(deciding::report(&self.caller, &report.0.with_id(true)).await?)
     }
 
     /// The accounts of a policy, which is `namespace/name`, or a name in the namespace `default`.
@@ -131,7 +128,7 @@ impl<E: ErrorType> Client<E> {
     /// # Errors
     /// [`Error::Unavailable`] if no node responds, and [`Error::Invalid`] if the path does not begin with `/`.
     pub async fn send(&self, call: &Call) -> Result<Response<Bytes>, E> {
-        let answer = self.caller.last_response(call).await?;
+        let answer = self.caller.last_response(call.clone()).await?;
         let mut response = Response::new(answer.body);
         (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
         Ok(response)
@@ -142,13 +139,23 @@ impl<E: ErrorType> Client<E> {
     /// # Errors
     /// As for `send`, and [`Error::Refused`] if the status is not a success.
     pub async fn download(&self, call: &Call) -> Result<Download, E> {
-        let mut answer = self.caller.last_response(&call.clone().streamed()).await?;
+        let mut answer = self.caller.last_response(call.clone().streamed()).await?;
         let body = answer.stream.take().ok_or_else(|| answer.refused())?;
         Ok(Download { headers: answer.headers, body })
     }
 
-    pub(crate) fn on_unavailable(&self) -> OnUnavailable {
-        self.caller.on_unavailable
+    /// Lets further calls of this client and its clones fail with [`Error::Closed`]. Calls in flight continue, and
+    /// existing reservations and locks are still renewed, settled and released. [`drain`](Self::drain) waits for them.
+    pub fn close(&self) {
+        self.caller.close();
+    }
+
+    /// Waits until no call is in flight, including the settlements and releases of what was dropped. Returns `false` if
+    /// that takes longer than `within`.
+    ///
+    /// Call it after [`close`](Self::close) and before the runtime ends, which would interrupt that work.
+    pub async fn drain(&self, within: Duration) -> bool {
+        tokio::time::timeout(within, self.caller.activity.idle()).await.is_ok()
     }
 }
 
@@ -158,6 +165,8 @@ impl<E: ErrorType> Client<E> {
 pub struct ClientBuilder {
     endpoints: Vec<Result<Origin, Error>>,
     credentials: Option<Source>,
+    files: CredentialFiles,
+    hook: Option<Hook>,
     is_in_order: bool,
     prefers_leader: bool,
     combines: bool,
@@ -180,6 +189,8 @@ impl Default for ClientBuilder {
         Self {
             endpoints: vec![],
             credentials: None,
+            files: CredentialFiles::default(),
+            hook: None,
             is_in_order: false,
             prefers_leader: false,
             combines: true,
@@ -207,7 +218,7 @@ impl ClientBuilder {
 
     /// Adds the Unix socket of a node as an endpoint. It serves the admin API and locks.
     #[cfg(unix)]
-    pub fn socket(mut self, path: impl Into<std::path::PathBuf>) -> Self {
+    pub fn socket(mut self, path: impl Into<PathBuf>) -> Self {
         self.endpoints.push(Ok(Origin::of_socket(path.into())));
         self
     }
@@ -222,7 +233,7 @@ impl ClientBuilder {
 
     /// Sends requests to the leader instead of to all nodes in turns, which saves the round trip from a follower to the
     /// leader. Nodes take turns until one says that it is the leader, and again as soon as it fails or says that it is
-    /// a follower, or a call to it is cancelled. Nodes of release 0.3.0 say neither. It has no effect together with
+    /// a follower, or is silent for 500 ms. Nodes of release 0.3.0 say neither. It has no effect together with
     /// [`in_order`](Self::in_order).
     pub fn prefer_leader(mut self) -> Self {
         self.prefers_leader = true;
@@ -240,7 +251,10 @@ impl ClientBuilder {
     }
 
     /// Calls this function before each request and each combined check, for a token or certificates that are replaced
-    /// while the client lives. It may block, for example to read a file.
+    /// while the client lives. It may block, so it runs on another thread. [`token_file`](Self::token_file) and
+    /// [`authorities_file`](Self::authorities_file) cost less.
+    ///
+    /// If it panics, hangs or returns an invalid token, checks, reservations and reports fail with [`Error::Invalid`].
     pub fn credentials(mut self, source: impl Fn() -> Credentials + Send + Sync + 'static) -> Self {
         self.credentials = Some(Arc::new(source));
         self
@@ -256,6 +270,19 @@ impl ClientBuilder {
     /// content of `ca.crt`.
     pub fn authorities(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.authorities = Some(pem.into());
+        self
+    }
+
+    /// Sends the token in this file instead. The file is read again every second. While it is missing, empty or not
+    /// valid, the client keeps the last token and logs a warning.
+    pub fn token_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.files.token = Some(path.into());
+        self
+    }
+
+    /// Trusts the authorities in this file instead, which is read again like the [`token_file`](Self::token_file).
+    pub fn authorities_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.files.authorities = Some(path.into());
         self
     }
 
@@ -279,16 +306,26 @@ impl ClientBuilder {
         self
     }
 
+    /// Calls this function once for each check, reservation and report that ends, for example to count those that were
+    /// admitted without a decision. It must not block. If it panics, the result of the call is unchanged.
+    pub fn observe(mut self, hook: impl Fn(&Observation<'_>) + Send + Sync + 'static) -> Self {
+        self.hook = Some(Arc::new(hook));
+        self
+    }
+
     /// Checks the settings. The client connects with its first request.
     ///
     /// # Errors
-    /// [`Error::Invalid`]: there is no endpoint, an `https` endpoint without authorities, or a value that is not valid.
+    /// [`Error::Invalid`]: there is no endpoint, an `https` endpoint without authorities, or a value or file that is
+    /// not valid.
     pub fn build(self) -> Result<Client, Error> {
         let origins = self.endpoints.into_iter().collect::<Result<Vec<_>, _>>()?;
         if origins.is_empty() {
             return Err(Error::Invalid("the client has no endpoint; add one, such as http://quorate:20001".to_owned()));
         }
-        if self.authorities.is_none() && self.credentials.is_none() && origins.iter().any(|origin| origin.is_tls) {
+        let has_authorities =
+            self.authorities.is_some() || self.files.authorities.is_some() || self.credentials.is_some();
+        if !has_authorities && origins.iter().any(|origin| origin.is_tls) {
             let text = "an https endpoint needs authorities to trust; add the content of ca.crt";
             return Err(Error::Invalid(text.to_owned()));
         }
@@ -296,18 +333,19 @@ impl ClientBuilder {
             authorization: self.token.as_deref().map(authorization).transpose().map_err(Error::Invalid)?,
             tls: Arc::new(tls::config(self.authorities.as_deref().unwrap_or_default())?),
         };
-        let Self { credentials, is_in_order, prefers_leader, combines, server_name, deadline, on_unavailable, .. } =
-            self;
+        let identities = Identities { base: self.files.watch(identity)?, source: self.credentials };
+        let Self { hook, is_in_order, prefers_leader, combines, server_name, deadline, on_unavailable, .. } = self;
+        let nodes = Arc::new(Nodes::new(origins.clone()));
         let connect_timeout = if is_in_order { CONNECT_ONCE_TIMEOUT } else { CONNECT_TIMEOUT };
-        let connect = |origin| Connections::new(origin, server_name.as_deref(), connect_timeout).map(Arc::new);
-        let connections = origins.iter().map(connect).collect::<Result<_, _>>()?;
-        let nodes = Arc::new(Nodes::new(origins));
-        let order = match (is_in_order, prefers_leader) {
-            (true, _) => Order::Endpoints,
-            (false, true) => Order::LeaderFirst,
-            (false, false) => Order::Turns,
-        };
-        let caller = Caller { nodes, connections, identity, credentials, deadline, order, combines, on_unavailable };
+        let connect = |origin| Connections::new(origin, Arc::clone(&nodes), server_name.as_deref(), connect_timeout);
+        let connections = origins.iter().map(|origin| connect(origin).map(Arc::new)).collect::<Result<_, _>>()?;
+        let prefers_leader = prefers_leader && !is_in_order;
+        let transport = Arc::new(Transport { nodes, connections, identities, prefers_leader });
+        let fails_open = on_unavailable == OnUnavailable::Allow;
+        let prober = fails_open.then(|| Arc::new(Prober::new(Arc::clone(&transport), deadline)));
+        let (activity, throttle) = (Arc::default(), Throttle::default());
+        let caller =
+            Caller { transport, prober, activity, throttle, hook, deadline, is_in_order, combines, on_unavailable };
         Ok(Client { caller: Arc::new(caller), fails_with: PhantomData })
     }
 }

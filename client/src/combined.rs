@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use tokio::time::Instant;
 
 use crate::answer::{Answer, Failure};
 use crate::check::CHECK_PATH;
 use crate::combiner::{Collection, Member, poll_abandoned};
-use crate::connection::Connections;
+use crate::connection::{Connections, Expected, announce};
 use crate::credentials::Identity;
 use crate::nodes::Node;
 use crate::pool::{Pool, Queue};
@@ -34,28 +35,34 @@ impl Destination {
             turn = self.pool.turn(self.node.address, Queue::Common) => turn,
         };
         let (mut members, flight) = collection.take();
-        let body = request_body(&members);
+        let Some(end) = members.iter().map(|member| member.end).max() else { return };
+        // A node keeps a single check waiting, but hands it back from a combined request. That frees the turn.
+        let (body, is_combined) = match members.as_slice() {
+            [only] if !self.pool.is_crowded(self.node.address) => (only.body.clone(), false),
+            members => (combined_body(members), true),
+        };
         let result = tokio::select! {
             biased;
             () = poll_fn(|context| poll_abandoned(&mut members, context)) => return,
-            result = self.exchange(&body) => result,
+            result = self.exchange(&body, end) => result,
         };
-        let count = members.len();
         // A node of release 0.3.0 refuses the field `requests`.
-        if count > 1 && result.as_ref().is_ok_and(|answer| answer.status == StatusCode::BAD_REQUEST) {
+        if is_combined && result.as_ref().is_ok_and(|answer| answer.status == StatusCode::BAD_REQUEST) {
             flight.suspend_combining();
         }
         // The node works on the next request while this response is parsed.
         drop(flight);
-        let replies = if count == 1 { vec![Reply::Whole(Box::new(result))] } else { self.replies(result, count) };
+        let replies =
+            if is_combined { self.replies(result, members.len()) } else { vec![Reply::Whole(Box::new(result))] };
         for (member, reply) in members.into_iter().zip(replies) {
             let _ = member.reply.send(reply);
         }
     }
 
-    async fn exchange(&self, body: &Bytes) -> Result<Answer, Failure> {
-        let request = self.connections.request(self.node, &self.identity, &Method::POST, CHECK_PATH, body)?;
-        self.connections.exchange(&self.pool, self.node, request, false).await
+    async fn exchange(&self, body: &Bytes, end: Instant) -> Result<Answer, Failure> {
+        let mut request = self.connections.request(self.node, &self.identity, &Method::POST, CHECK_PATH, body)?;
+        announce(&mut request, end);
+        self.connections.exchange(&self.pool, self.node, request, Expected::PROMPT).await
     }
 
     /// The replies to the `count` checks of a combined request.
@@ -80,13 +87,9 @@ impl Destination {
     }
 }
 
-/// The single form for one check, and the combined form for more.
-fn request_body(members: &[Member]) -> Bytes {
+fn combined_body(members: &[Member]) -> Bytes {
     const START: &[u8] = br#"{"requests":["#;
     const END: &[u8] = b"]}";
-    if let [only] = members {
-        return only.body.clone();
-    }
     let length: usize = members.iter().map(|member| member.body.len() + 1).sum();
     let mut body = Vec::with_capacity(START.len() + length + END.len());
     body.extend_from_slice(START);

@@ -3,7 +3,9 @@
 //! A combiner belongs to a [`Pool`](crate::pool::Pool), and so to one runtime: a runtime that pauses or ends delays
 //! only its own checks.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -21,6 +23,8 @@ const CHECKS_MAX: usize = 256;
 const BYTES_MAX: usize = 256 << 10;
 /// How long a group waits for a request in flight, so that a stalled request delays no other.
 const COLLECT_MAX: Duration = Duration::from_millis(5);
+/// No checks are collected behind an older request: its node keeps it waiting, and may answer others immediately.
+const FLIGHT_AGE_MAX: Duration = Duration::from_millis(100);
 /// How long a node that does not know combined requests gets none. It may be upgraded meanwhile.
 const SUSPEND_FOR: Duration = Duration::from_secs(30);
 
@@ -29,8 +33,10 @@ pub(crate) struct Combiner(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The number of [`Flight`]s, including that of `open`.
-    flights: usize,
+    /// The number and start of each [`Flight`] that is younger than [`FLIGHT_AGE_MAX`], including that of `open`. The
+    /// oldest is first.
+    flights: VecDeque<(u64, Instant)>,
+    flights_started: u64,
     /// The group that further checks join.
     open: Option<Arc<Group>>,
     suspended_until: Option<Instant>,
@@ -55,6 +61,8 @@ struct Members {
 /// A collected check, and the way to its caller.
 pub(crate) struct Member {
     pub body: Bytes,
+    /// When its attempt ends.
+    pub end: Instant,
     pub reply: oneshot::Sender<Reply>,
 }
 
@@ -67,7 +75,10 @@ pub(crate) enum Entry {
 }
 
 /// A request behind which checks are collected. Dropping it makes them due.
-pub(crate) struct Flight(Arc<Combiner>);
+pub(crate) struct Flight {
+    combiner: Arc<Combiner>,
+    number: u64,
+}
 
 /// A group, for the task that sends it.
 pub(crate) struct Collection {
@@ -90,19 +101,21 @@ pub(crate) enum Expired {
 }
 
 impl Combiner {
-    /// Takes a check with this body and token.
-    pub fn enter(self: Arc<Self>, body: &Bytes, authorization: Option<&HeaderValue>) -> Entry {
+    /// Takes a check with this body and token, whose `attempt` begins now.
+    pub fn enter(self: Arc<Self>, body: &Bytes, authorization: Option<&HeaderValue>, attempt: Range<Instant>) -> Entry {
+        let Range { start: now, end } = attempt;
         let mut state = self.0.lock();
-        if body.len() > BYTES_MAX || state.suspended_until.is_some_and(|until| Instant::now() < until) {
+        if body.len() > BYTES_MAX || state.suspended_until.is_some_and(|until| now < until) {
             return Entry::Single(None);
         }
-        if state.flights == 0 {
-            state.flights = 1;
+        while state.flights.pop_front_if(|(_, start)| now >= *start + FLIGHT_AGE_MAX).is_some() {}
+        if state.flights.is_empty() {
+            let number = state.start_flight(now);
             drop(state);
-            return Entry::Single(Some(Flight(self)));
+            return Entry::Single(Some(Flight { combiner: self, number }));
         }
         let open = state.open.as_ref().filter(|group| group.authorization.as_ref() == authorization);
-        if let Some((ticket, is_full)) = open.and_then(|group| group.join(body)) {
+        if let Some((ticket, is_full)) = open.and_then(|group| group.join(body, end)) {
             if is_full {
                 state.close();
             }
@@ -110,17 +123,24 @@ impl Combiner {
         }
         state.close();
         let (sender, reply) = oneshot::channel();
-        let members = Members { list: vec![Member { body: body.clone(), reply: sender }], bytes: body.len() };
+        let members = Members { list: vec![Member { body: body.clone(), end, reply: sender }], bytes: body.len() };
         let group = Group { authorization: authorization.cloned(), members: Mutex::new(members), due: Notify::new() };
         let group = Arc::new(group);
         state.open = Some(Arc::clone(&group));
-        state.flights += 1;
+        let number = state.start_flight(now);
         drop(state);
-        Entry::Collected(Ticket { group: Arc::clone(&group), reply }, Some(Collection { group, flight: Flight(self) }))
+        let flight = Flight { combiner: self, number };
+        Entry::Collected(Ticket { group: Arc::clone(&group), reply }, Some(Collection { group, flight }))
     }
 }
 
 impl State {
+    fn start_flight(&mut self, now: Instant) -> u64 {
+        self.flights_started += 1;
+        self.flights.push_back((self.flights_started, now));
+        self.flights_started
+    }
+
     /// Makes the open group due, and lets no further check join it.
     fn close(&mut self) {
         if let Some(group) = self.open.take() {
@@ -131,14 +151,14 @@ impl State {
 
 impl Group {
     /// Adds a check if there is room for it, and says whether the group is full then.
-    fn join(self: &Arc<Self>, body: &Bytes) -> Option<(Ticket, bool)> {
+    fn join(self: &Arc<Self>, body: &Bytes, end: Instant) -> Option<(Ticket, bool)> {
         let mut members = self.members.lock();
         if members.bytes + body.len() > BYTES_MAX {
             return None;
         }
         let (sender, reply) = oneshot::channel();
         members.bytes += body.len();
-        members.list.push(Member { body: body.clone(), reply: sender });
+        members.list.push(Member { body: body.clone(), end, reply: sender });
         Some((Ticket { group: Arc::clone(self), reply }, members.list.len() >= CHECKS_MAX))
     }
 }
@@ -146,14 +166,14 @@ impl Group {
 impl Flight {
     /// Lets all checks for this node go singly for [`SUSPEND_FOR`].
     pub fn suspend_combining(&self) {
-        self.0.0.lock().suspended_until = Some(Instant::now() + SUSPEND_FOR);
+        self.combiner.0.lock().suspended_until = Some(Instant::now() + SUSPEND_FOR);
     }
 }
 
 impl Drop for Flight {
     fn drop(&mut self) {
-        let mut state = self.0.0.lock();
-        state.flights = state.flights.saturating_sub(1);
+        let mut state = self.combiner.0.lock();
+        state.flights.retain(|(number, _)| *number != self.number);
         // The group stays open until its task runs, so requests that end together are followed by one request.
         if let Some(group) = &state.open {
             group.due.notify_one();
@@ -165,7 +185,7 @@ impl Collection {
     /// Waits until the group is due. No check joins it afterwards.
     pub async fn due(&self) {
         let _ = timeout(COLLECT_MAX, self.group.due.notified()).await;
-        self.flight.0.0.lock().open.take_if(|open| Arc::ptr_eq(open, &self.group));
+        self.flight.combiner.0.lock().open.take_if(|open| Arc::ptr_eq(open, &self.group));
     }
 
     /// Waits until no caller waits for this group any more.
@@ -203,12 +223,16 @@ impl Ticket {
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
+    use std::sync::LazyLock;
     use std::task::Waker;
 
     use super::*;
 
+    /// The time stands still, however slow the machine is.
+    static NOW: LazyLock<Instant> = LazyLock::new(Instant::now);
+
     fn enter(combiner: &Arc<Combiner>, body: &str) -> Entry {
-        Arc::clone(combiner).enter(&Bytes::from(body.to_owned()), None)
+        Arc::clone(combiner).enter(&Bytes::from(body.to_owned()), None, *NOW..*NOW)
     }
 
     /// A combiner with a request in flight.
@@ -254,6 +278,17 @@ mod tests {
     }
 
     #[test]
+    fn no_check_is_collected_behind_a_request_that_is_kept_waiting() {
+        let (combiner, old) = busy();
+        let later = *NOW + FLIGHT_AGE_MAX;
+        let enter = || Arc::clone(&combiner).enter(&Bytes::new(), None, later..later);
+        let young = enter();
+        assert!(matches!(young, Entry::Single(Some(_))));
+        drop(old);
+        first(enter());
+    }
+
+    #[test]
     fn group_is_due_when_it_is_full_of_checks_or_bytes() {
         let (combiner, _flight) = busy();
         let (_ticket, collection) = first(enter(&combiner, "a"));
@@ -271,7 +306,8 @@ mod tests {
     #[test]
     fn check_with_another_token_begins_another_group() {
         let (combiner, _flight) = busy();
-        let enter = |token| Arc::clone(&combiner).enter(&Bytes::new(), Some(&HeaderValue::from_static(token)));
+        let enter =
+            |token| Arc::clone(&combiner).enter(&Bytes::new(), Some(&HeaderValue::from_static(token)), *NOW..*NOW);
         let (_ticket, old) = first(enter("old"));
         let _same = further(enter("old"));
         let (_ticket, new) = first(enter("new"));
@@ -302,7 +338,7 @@ mod tests {
         let (combiner, flight) = busy();
         flight.suspend_combining();
         assert!(matches!(enter(&combiner, "a"), Entry::Single(None)));
-        combiner.0.lock().suspended_until = Some(Instant::now());
+        combiner.0.lock().suspended_until = Some(*NOW);
         first(enter(&combiner, "a"));
     }
 }

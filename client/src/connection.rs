@@ -1,6 +1,7 @@
 //! One exchange with one node, and whether a failed one may have reached it.
 
 use std::error::Error as _;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,11 +12,12 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use crate::answer::{Answer, Failure};
 use crate::clock::Deadline;
 use crate::credentials::Identity;
-use crate::nodes::{Node, Role};
+use crate::nodes::{Node, Nodes, Role};
 use crate::origin::Origin;
 use crate::pool::{Pool, Route};
 use crate::{Error, tls};
@@ -23,19 +25,44 @@ use crate::{Error, tls};
 /// Longer than any response of a node. The longest is the list of its policies.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 static ROLE_HEADER: HeaderName = HeaderName::from_static("quorate-role");
+static TIMEOUT_HEADER: HeaderName = HeaderName::from_static("quorate-timeout");
+/// How long a node waits for a decision unless a request asks for less.
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The most time that is kept for the way to a node and back.
+const TRAVEL_MAX: Duration = Duration::from_millis(50);
+
+/// What kind of response a request gets.
+#[derive(Clone, Copy)]
+pub(crate) struct Expected {
+    /// Whether a node that takes long is overdue.
+    pub is_prompt: bool,
+    /// Whether the caller reads the body of a success itself.
+    pub is_streamed: bool,
+}
+
+impl Expected {
+    pub const PROMPT: Self = Self { is_prompt: true, is_streamed: false };
+}
 
 /// The connections to the nodes of one endpoint.
 pub(crate) struct Connections {
     origin: Origin,
     host: HeaderValue,
     route: Route,
+    /// It learns when each node was last heard.
+    nodes: Arc<Nodes>,
     /// At most one for each runtime.
     pools: Mutex<Vec<Arc<Pool>>>,
 }
 
 impl Connections {
     /// Opens none yet. `server_name` replaces the host of the endpoint in the check of certificates.
-    pub fn new(origin: &Origin, server_name: Option<&str>, connect_timeout: Duration) -> Result<Self, Error> {
+    pub fn new(
+        origin: &Origin,
+        nodes: Arc<Nodes>,
+        server_name: Option<&str>,
+        connect_timeout: Duration,
+    ) -> Result<Self, Error> {
         let name = origin.is_tls.then(|| tls::server_name(server_name.unwrap_or(&origin.host))).transpose()?;
         let route = match &origin.socket {
             #[cfg(unix)]
@@ -43,7 +70,7 @@ impl Connections {
             _ => Route::Tcp { name, connect_timeout },
         };
         let host = HeaderValue::try_from(&origin.authority).map_err(|error| Error::Invalid(error.to_string()))?;
-        Ok(Self { origin: origin.clone(), host, route, pools: Mutex::default() })
+        Ok(Self { origin: origin.clone(), host, route, nodes, pools: Mutex::default() })
     }
 
     /// The pool of the current runtime.
@@ -57,6 +84,11 @@ impl Connections {
         let pool = Arc::new(Pool::new(&self.route, tls));
         pools.push(Arc::clone(&pool));
         pool
+    }
+
+    /// Closes each connection as soon as no request uses it.
+    pub fn retire(&self) {
+        self.pools.lock().clear();
     }
 
     /// A node as its user knows it, and its address if that is something else.
@@ -95,16 +127,23 @@ impl Connections {
         request.map_err(|error| Failure::NotSent(format!("{path:?} is not a valid path: {error}")))
     }
 
-    /// Sends a request, and reads the whole response, unless it is a success that `is_streamed`.
+    /// Sends a request, and reads the whole response, unless it is a success that is streamed.
     pub async fn exchange(
         &self,
         pool: &Pool,
         node: Node,
         request: Request<Full<Bytes>>,
-        is_streamed: bool,
+        expected: Expected,
     ) -> Result<Answer, Failure> {
         let sent = Deadline::now();
-        let response = pool.send(request).await.map_err(|error| {
+        if expected.is_prompt {
+            self.nodes.sent(node, Instant::now());
+        }
+        let response = pool.send(request).await;
+        if !response.as_ref().is_err_and(|error| is_timeout(error)) {
+            self.nodes.heard(node);
+        }
+        let response = response.map_err(|error| {
             // hyper returns a canceled request if it has not begun to write it.
             let is_canceled = error.source().and_then(|source| source.downcast_ref::<hyper::Error>());
             let is_canceled = is_canceled.is_some_and(hyper::Error::is_canceled);
@@ -131,7 +170,7 @@ impl Connections {
             sent,
             is_repeated: false,
         };
-        if is_streamed && answer.status.is_success() {
+        if expected.is_streamed && answer.status.is_success() {
             return Ok(Answer { stream: Some(body), ..answer });
         }
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| {
@@ -148,6 +187,26 @@ impl Connections {
             Origin { is_tls: false, .. } => " (if its port expects TLS, use https://)",
         }
     }
+}
+
+/// How long a node may look for a decision during an attempt of this length. `None` if that is its usual time.
+pub(crate) fn announced_time(attempt: Duration) -> Option<Duration> {
+    Some(attempt.saturating_sub(TRAVEL_MAX.min(attempt / 10))).filter(|time| *time < NODE_TIMEOUT)
+}
+
+/// Asks the node to answer a check before `end`, so that a policy that fails open can admit it in time.
+pub(crate) fn announce<B>(request: &mut Request<B>, end: Instant) {
+    if let Some(time) = announced_time(end.saturating_duration_since(Instant::now()))
+        && let Ok(value) = HeaderValue::try_from(format!("{}ms", time.as_millis().max(1)))
+    {
+        request.headers_mut().insert(&TIMEOUT_HEADER, value);
+    }
+}
+
+/// Whether the connection failed because nothing came back, and not because it was refused or reset.
+fn is_timeout(error: &(dyn std::error::Error + 'static)) -> bool {
+    let mut causes = std::iter::successors(Some(error), |error| (*error).source());
+    causes.any(|cause| cause.downcast_ref::<io::Error>().is_some_and(|cause| cause.kind() == io::ErrorKind::TimedOut))
 }
 
 /// An error with what caused it: hyper's own text leaves that out.

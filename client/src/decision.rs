@@ -14,7 +14,8 @@ pub(crate) const QUOTA_HEADERS: [HeaderName; 3] =
 pub enum OnUnavailable {
     /// It is denied.
     Deny,
-    /// It is admitted, and not counted.
+    /// It is admitted, and not counted. Once the cluster has decided nothing for 3.5 s, or for the deadline less 1.5 s
+    /// if that is longer, calls are admitted immediately until a probe in the background gets a decision.
     Allow,
     /// The caller gets [`Error::Unavailable`](crate::Error::Unavailable).
     #[default]

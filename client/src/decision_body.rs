@@ -3,12 +3,13 @@
 use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, Utc};
+use http::HeaderMap;
 use http::header::RETRY_AFTER;
-use http::{HeaderMap, StatusCode};
 use serde::Deserialize;
 
 use crate::answer::Answer;
 use crate::decision::QUOTA_HEADERS;
+use crate::throttle::Throttle;
 use crate::{Check, CodedError, Decision, LimitState, mistakes};
 
 #[derive(Deserialize)]
@@ -66,8 +67,8 @@ fn quota_headers(mut all: HeaderMap) -> HeaderMap {
 }
 
 /// Reads the answer to a check, and takes its headers.
-pub(crate) fn read_decision(answer: &mut Answer, check: &Check) -> Result<Decision, CodedError> {
-    if !matches!(answer.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
+pub(crate) fn read_decision(answer: &mut Answer, check: &Check, throttle: &Throttle) -> Result<Decision, CodedError> {
+    if !answer.has_decision() {
         return Err(answer.refused());
     }
     let body: DecisionBody = answer.parse()?;
@@ -99,19 +100,19 @@ pub(crate) fn read_decision(answer: &mut Answer, check: &Check) -> Result<Decisi
         reason: None,
         is_repeated: false,
     };
-    mistakes::warn_of_unused_costs(&decision.unused_costs);
+    mistakes::warn_of_unused_costs(throttle, &decision.unused_costs);
     // One hit is the default, and stands for the request itself.
     if check.requested_hits() > 1 {
-        mistakes::warn_of_unused_hits(&decision);
+        mistakes::warn_of_unused_hits(throttle, &decision);
     }
     Ok(decision)
 }
 
 /// Reads the answer to a report. No node denies one, so a 429 is from a proxy.
-pub(crate) fn read_report(answer: &mut Answer, report: &Check) -> Result<Decision, CodedError> {
+pub(crate) fn read_report(answer: &mut Answer, report: &Check, throttle: &Throttle) -> Result<Decision, CodedError> {
     let ReportBody { recorded, reason, repeated } = answer.parse_ok()?;
     let is_recorded = recorded.unwrap_or(true);
-    let decision = Decision { is_recorded, reason, is_repeated: repeated, ..read_decision(answer, report)? };
-    mistakes::warn_of_unrecorded_report(&decision);
+    let decision = Decision { is_recorded, reason, is_repeated: repeated, ..read_decision(answer, report, throttle)? };
+    mistakes::warn_of_unrecorded_report(throttle, &decision);
     Ok(decision)
 }

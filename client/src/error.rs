@@ -11,7 +11,7 @@ use crate::Decision;
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A setting of the client is not valid.
+    /// A setting of the client is not valid, or its [credentials](crate::ClientBuilder::credentials) cannot be used.
     #[error("{0}")]
     Invalid(String),
     /// No node gave an answer before the client's deadline.
@@ -53,6 +53,9 @@ pub enum Error {
         /// The cursor before the oldest event that the nodes still have.
         oldest: String,
     },
+    /// The client was [closed](crate::Client::close), so nothing was sent. It never fails open.
+    #[error("the client is closed, so the request was not sent")]
+    Closed,
 }
 
 impl Error {

@@ -9,7 +9,8 @@ use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use tower::{Layer, Service};
 
 use crate::decision::QUOTA_HEADERS;
-use crate::{Check, Client, Decision, Error, OnUnavailable};
+use crate::throttle::Warning;
+use crate::{Check, Client, CodedError, Decision, Error, OnUnavailable, deciding};
 
 /// gRPC's `RESOURCE_EXHAUSTED`.
 const GRPC_EXHAUSTED: u16 = 8;
@@ -26,9 +27,11 @@ const GRPC_UNAVAILABLE: u16 = 14;
 /// | denied | 429 | `RESOURCE_EXHAUSTED` |
 /// | a value is too long to be counted | 429 | `RESOURCE_EXHAUSTED` |
 /// | no node decided, with [`OnUnavailable::Error`](crate::OnUnavailable::Error) | 503 | `UNAVAILABLE` |
+/// | the client is closed or has no usable credentials, unless with [`OnUnavailable::Deny`] | 503 | `UNAVAILABLE` |
 ///
 /// The first two have the headers `RateLimit-Policy` and `RateLimit`, and a denial has `Retry-After`, if waiting helps.
-/// The service finds the [`Decision`] in the request's extensions.
+/// Several layers in a row each add their limits. The service finds the [`Decision`] of the last one in the request's
+/// extensions.
 #[derive(Clone, Debug)]
 pub struct RateLimitLayer<F> {
     client: Client,
@@ -95,7 +98,7 @@ where
             let headers = decision.headers.clone();
             parts.extensions.insert(decision);
             let mut response = service.call(Request::from_parts(parts, body)).await?;
-            add_missing(response.headers_mut(), headers);
+            add_limits(response.headers_mut(), headers);
             Ok(response)
         })
     }
@@ -114,11 +117,18 @@ pub fn header_bytes<'a>(request: &'a Parts, name: &str) -> &'a [u8] {
     request.headers.get(name).map(HeaderValue::as_bytes).unwrap_or_default()
 }
 
-/// Adds headers that the service did not set itself.
-fn add_missing(headers: &mut HeaderMap, mut quota: HeaderMap) {
-    for name in QUOTA_HEADERS {
-        if let Some(value) = quota.remove(&name) {
-            headers.entry(name).or_insert(value);
+/// Adds the limits in `quota` to those that the service or an inner layer has listed.
+fn add_limits(headers: &mut HeaderMap, mut quota: HeaderMap) {
+    let [policy, state, _retry_after] = QUOTA_HEADERS;
+    for name in [policy, state] {
+        let Some(own) = quota.remove(&name) else { continue };
+        if headers.contains_key(&name) {
+            // One line, because many clients read only the first.
+            let lines: Vec<_> = [&own].into_iter().chain(headers.get_all(&name)).map(HeaderValue::as_bytes).collect();
+            let joined = HeaderValue::from_bytes(&lines.join(&b", "[..]));
+            headers.insert(name, joined.unwrap_or(own));
+        } else {
+            headers.insert(name, own);
         }
     }
 }
@@ -155,21 +165,33 @@ impl Refusal {
 
 /// Decides a request. What cannot be decided is left to [`OnUnavailable`].
 async fn decide(client: &Client, check: Check) -> Result<Decision, Refusal> {
-    let decision = match client.check(check).await {
+    let (caller, check) = (&client.caller, check.with_id(false));
+    let domain = check.domain_name();
+    let decision = match deciding::check(caller, &check).await {
         Ok(decision) => decision,
-        // Only the client of the service can cause this, with a value that is too long.
-        Err(Error::Refused { status: 400 | 413, reason }) => {
+        // The client of the service can cause this with a value that is too long, and must not escape its limit.
+        Err(CodedError { error: Error::Refused { status: status @ (400 | 413), reason }, code }) => {
+            if caller.throttle.is_due(Warning::UncountableRequest) {
+                // The reason may quote the value.
+                tracing::warn!(
+                    domain,
+                    status,
+                    code,
+                    "requests are denied, because their checks are not valid; hash long values, or see the debug log"
+                );
+            }
             tracing::debug!(reason, "a request cannot be counted, and is denied");
             Decision::default()
         }
-        Err(error) => {
-            if !error.is_unavailable() {
-                tracing::warn!(%error, "requests are not limited as configured");
+        Err(CodedError { error: Error::Unavailable { .. }, .. }) => return Err(Refusal::Unavailable),
+        Err(CodedError { error, .. }) => {
+            if caller.throttle.is_due(Warning::MisconfiguredLayer) {
+                tracing::warn!(domain, %error, "requests are not limited as configured, and end without a decision");
             }
-            match client.on_unavailable() {
-                OnUnavailable::Allow => Decision::unavailable(true),
-                OnUnavailable::Deny => Decision::unavailable(false),
-                OnUnavailable::Error => return Err(Refusal::Unavailable),
+            match (caller.on_unavailable, error) {
+                (OnUnavailable::Allow, Error::Refused { .. }) => Decision::unavailable(true),
+                (OnUnavailable::Deny, _) => Decision::unavailable(false),
+                _ => return Err(Refusal::Unavailable),
             }
         }
     };

@@ -11,12 +11,13 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use crate::calls::{Call, Caller};
+use crate::calls::Caller;
 use crate::check::random_id;
 use crate::clock::Deadline;
 use crate::encoding::{duration, encoded, seconds};
 use crate::error::{FailsWith, joined};
 use crate::notice::Observer;
+use crate::request::{Call, Purpose};
 use crate::{CodedError, Error, ErrorType, LockNotice};
 
 const TTL: Duration = Duration::from_secs(30);
@@ -135,7 +136,7 @@ impl<E: ErrorType> LockRequest<E> {
                 Err(coded) if !coded.error.is_unavailable() => return Err(coded),
                 Err(coded) => {
                     // Such a request goes to one node only.
-                    let has_other_nodes = self.caller.is_in_order() && !wait.is_zero();
+                    let has_other_nodes = self.caller.is_in_order && !wait.is_zero();
                     if is_last() && (!has_other_nodes || interest.strong_count() == 0) {
                         return Err(coded);
                     }
@@ -342,16 +343,16 @@ impl<E: ErrorType> Lock<E> {
     pub async fn release(mut self) -> Result<(), E> {
         let Some(held) = self.held.take() else { return Ok(()) };
         self.keeper.abort();
-        let end = self.deadline();
+        let (end, activity) = (self.deadline(), Arc::clone(&held.caller.activity));
         let release = async move {
             let result = held.release(Deadline::now()).await;
             if result.as_ref().is_err_and(|coded| coded.error.is_unavailable()) {
-                tokio::spawn(async move { held.release(end).await });
+                tokio::spawn(held.release_in_background(end));
             }
             result
         };
         // In a task of its own it ends even if the caller gives up.
-        joined(tokio::spawn(release)).await
+        joined(tokio::spawn(activity.track(release))).await
     }
 }
 
@@ -361,11 +362,7 @@ impl<E> Drop for Lock<E> {
         self.state.send_modify(|state| state.is_lost = true);
         if let Some(held) = self.held.take() {
             let end = self.state.borrow().end;
-            self.runtime.spawn(async move {
-                if let Err(error) = held.release(end).await {
-                    tracing::debug!(%error, "a lock was not released, and ends by itself");
-                }
-            });
+            self.runtime.spawn(held.release_in_background(end));
         }
     }
 }
@@ -409,7 +406,7 @@ impl Held {
         }
         let Self { domain, owner, token, ttl, .. } = self;
         let body = serde_json::json!({ "domain": domain, "owner": owner, "token": token, "ttl": duration(*ttl) });
-        let call = Call::new(Method::PUT, &self.path).json(&body)?.repeatable(true).urgent();
+        let call = Call::new(Method::PUT, &self.path).purpose(Purpose::FollowUp).json(&body)?.repeatable(true).urgent();
         let answer = self.caller.call(&call.deadline(self.caller.deadline_for(*ttl / 3))).await?;
         if answer.status != StatusCode::OK {
             return Err(answer.refused());
@@ -420,11 +417,19 @@ impl Held {
         Ok(())
     }
 
+    fn release_in_background(self, end: Deadline) -> impl Future<Output = ()> {
+        Arc::clone(&self.caller.activity).track(async move {
+            if let Err(error) = self.release(end).await {
+                tracing::debug!(%error, "a lock was not released, and ends by itself");
+            }
+        })
+    }
+
     /// Tries once, or until `end`.
     async fn release(&self, end: Deadline) -> Result<(), CodedError> {
         let (owner, domain) = (encoded(&self.owner), encoded(&self.domain));
         let path = format!("{}?owner={owner}&token={}&domain={domain}", self.path, self.token);
-        let call = Call::new(Method::DELETE, path).repeatable(true);
+        let call = Call::new(Method::DELETE, path).purpose(Purpose::FollowUp).repeatable(true);
         let mut is_repeated = false;
         loop {
             match self.caller.call(&call).await {

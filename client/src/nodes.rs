@@ -1,13 +1,15 @@
 //! Which addresses the endpoints have, and which of them to ask next. It opens no connections.
 
+use std::cmp::Reverse;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use crate::origin::Origin;
 
@@ -18,6 +20,11 @@ const RESOLVE_AFTER_FAILURE: Duration = Duration::from_secs(1);
 /// How long a node is avoided after its first failure. The time doubles with each further one.
 const AVOID_MIN: Duration = Duration::from_secs(1);
 const AVOID_MAX: Duration = Duration::from_secs(16);
+/// A node that has been silent for this long is overdue, and calls skip it.
+const OVERDUE_AFTER: Duration = Duration::from_millis(500);
+/// How often an overdue node is asked whether it is there, and how long it has to answer.
+const ASK_EVERY: Duration = Duration::from_secs(1);
+pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(4);
 /// Addresses beyond these are ignored.
 pub(crate) const NODES_MAX: usize = 256;
 const NO_ADDRESS: &str = "the endpoints have no address";
@@ -41,6 +48,16 @@ pub(crate) enum Role {
     Follower,
 }
 
+/// The node for an attempt.
+#[derive(Debug)]
+pub(crate) struct Choice {
+    pub node: Node,
+    /// Whether any node is overdue.
+    pub has_found_overdue: bool,
+    /// Overdue nodes that were skipped. The caller asks each whether it is there, and then calls [`Nodes::asked`].
+    pub to_ask: Vec<Node>,
+}
+
 /// All nodes that the endpoints lead to.
 pub(crate) struct Nodes {
     origins: Vec<Origin>,
@@ -55,9 +72,10 @@ struct Table {
     /// In the order of the endpoints.
     rows: Vec<Row>,
     next: usize,
+    next_to_probe: usize,
     /// Where a client that keeps the order begins; `None` is the first row.
     first: Option<Node>,
-    /// The node that last said it is the leader, until it fails or says otherwise. It gets all requests.
+    /// The node that last said it is the leader, until it fails, is overdue or says otherwise. It gets all requests.
     leader: Option<Node>,
     resolved: Option<Instant>,
     has_failure: bool,
@@ -66,7 +84,36 @@ struct Table {
 struct Row {
     node: Node,
     failures: u32,
-    avoided_until: Option<Instant>,
+    /// The last of `failures`.
+    failed: Option<Instant>,
+    /// The start of the oldest request since its last response. It stays when that request times out or is cancelled,
+    /// so that callers who give up early still leave a frozen node.
+    silent_since: Option<Instant>,
+    /// When it may be asked again whether it is there.
+    next_question: Option<Instant>,
+}
+
+/// How promising a node is. The least is the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Health {
+    Healthy,
+    FailedAt(Instant),
+    OverdueSince(Reverse<Instant>),
+}
+
+impl Row {
+    fn health(&self, now: Instant) -> Health {
+        let avoid = || AVOID_MIN.saturating_mul(1 << self.failures.saturating_sub(1).min(8)).min(AVOID_MAX);
+        match (self.silent_since, self.failed) {
+            (Some(since), _) if now >= since + OVERDUE_AFTER => Health::OverdueSince(Reverse(since)),
+            (_, Some(at)) if now < at + avoid() => Health::FailedAt(at),
+            _ => Health::Healthy,
+        }
+    }
+
+    fn is_overdue(&self, now: Instant) -> bool {
+        matches!(self.health(now), Health::OverdueSince(_))
+    }
 }
 
 impl Nodes {
@@ -81,24 +128,40 @@ impl Nodes {
 
     fn with_resolver(origins: Vec<Origin>, resolver: Resolver) -> Self {
         // Clients that start together should not all begin with the first node.
-        let table = Table { next: rand::random_range(0..NODES_MAX), ..Table::default() };
+        let next = rand::random_range(0..NODES_MAX);
+        let table = Table { next, next_to_probe: next, ..Table::default() };
         Self { origins, resolver, table: Mutex::new(table), resolving: tokio::sync::Mutex::default() }
     }
 
-    /// The node to ask next. Unless the leader is known, they take turns, except those that have failed a moment ago.
-    /// If all have, it is the one that was avoided for the longest time.
+    /// The node to ask next. Unless the leader is known, the healthy ones take turns. Without any, it is the one whose
+    /// failure is oldest, or else the one that became overdue last.
     ///
     /// # Errors
     /// No endpoint has an address.
-    pub async fn next(self: &Arc<Self>) -> Result<Node, String> {
+    pub async fn next(self: &Arc<Self>) -> Result<Choice, String> {
         let reason = self.refresh().await.err();
         self.table.lock().next(Instant::now()).ok_or_else(|| reason.unwrap_or_else(|| NO_ADDRESS.to_owned()))
     }
 
     /// Like [`next`](Self::next), if no name needs to be resolved.
-    pub fn next_if_resolved(&self, now: Instant) -> Option<Node> {
+    pub fn next_if_resolved(&self, now: Instant) -> Option<Choice> {
         let mut table = self.table.lock();
         if table.is_old(now) { None } else { table.next(now) }
+    }
+
+    /// Each node in turn, whatever its health. The names are resolved as often as after a failure.
+    pub async fn next_to_probe(self: &Arc<Self>) -> Option<Node> {
+        self.table.lock().has_failure = true;
+        self.refresh().await.ok();
+        let mut table = self.table.lock();
+        table.next_to_probe = (table.next_to_probe + 1).checked_rem(table.rows.len())?;
+        table.rows.get(table.next_to_probe).map(|row| row.node)
+    }
+
+    /// Whether a node is neither overdue nor has failed a moment ago.
+    pub fn has_healthy(&self) -> bool {
+        let now = Instant::now();
+        self.table.lock().rows.iter().any(|row| row.health(now) == Health::Healthy)
     }
 
     pub fn count(&self) -> usize {
@@ -106,7 +169,7 @@ impl Nodes {
     }
 
     /// All nodes in the order of their endpoints, beginning with the one that answered last, or after the one that
-    /// failed last. Names that do not resolve `within` this time are left out.
+    /// failed last. Overdue ones come last. Names that do not resolve `within` this time are left out.
     ///
     /// # Errors
     /// No endpoint has an address.
@@ -116,10 +179,11 @@ impl Nodes {
             Err(_) => format!("the names of the endpoints did not resolve within {within:?}"),
         };
         let table = self.table.lock();
-        let mut nodes: Vec<_> = table.rows.iter().map(|row| row.node).collect();
-        let first = nodes.iter().position(|node| Some(*node) == table.first).unwrap_or(0);
-        nodes.rotate_left(first);
-        if nodes.is_empty() { Err(reason) } else { Ok(nodes) }
+        let (mut rows, now) = (table.rows.iter().collect::<Vec<_>>(), Instant::now());
+        let first = rows.iter().position(|row| Some(row.node) == table.first).unwrap_or(0);
+        rows.rotate_left(first);
+        rows.sort_by_key(|row| row.is_overdue(now));
+        if rows.is_empty() { Err(reason) } else { Ok(rows.iter().map(|row| row.node).collect()) }
     }
 
     /// Waits for the addresses if there are none, and renews old ones in the background.
@@ -175,13 +239,29 @@ impl Nodes {
         }
         table.first = Some(node);
         if let Some(row) = table.row(node) {
-            (row.failures, row.avoided_until) = (0, None);
+            (row.failures, row.failed) = (0, None);
         }
     }
 
-    /// Lets the nodes take turns again if this one was the leader, until one says that it is.
-    pub fn forget_leader(&self, node: Node) {
-        self.table.lock().forget_leader(node);
+    /// Notes a request that the node should answer without delay.
+    pub fn sent(&self, node: Node, now: Instant) {
+        if let Some(row) = self.table.lock().row(node) {
+            row.silent_since.get_or_insert(now);
+        }
+    }
+
+    /// Notes any response, or a connection that was refused or reset.
+    pub fn heard(&self, node: Node) {
+        if let Some(row) = self.table.lock().row(node) {
+            row.silent_since = None;
+        }
+    }
+
+    /// Notes the end of the question to an overdue node that began at `start`.
+    pub fn asked(&self, node: Node, start: Instant) {
+        if let Some(row) = self.table.lock().row(node) {
+            row.next_question = Some(start + ASK_EVERY);
+        }
     }
 
     /// Notes that a node gave no answer, or could not decide.
@@ -191,9 +271,8 @@ impl Nodes {
         table.forget_leader(node);
         table.first = table.rows.iter().map(|row| row.node).skip_while(|other| *other != node).nth(1);
         if let Some(row) = table.row(node) {
-            let avoid = AVOID_MIN.saturating_mul(1 << row.failures.min(8)).min(AVOID_MAX);
             row.failures = row.failures.saturating_add(1);
-            row.avoided_until = Some(Instant::now() + avoid);
+            row.failed = Some(Instant::now());
         }
     }
 }
@@ -218,20 +297,38 @@ impl Table {
         for &address in addresses {
             let node = Node { origin, address };
             if self.rows.len() < NODES_MAX && self.row(node).is_none() {
-                self.rows.push(Row { node, failures: 0, avoided_until: None });
+                self.rows.push(Row { node, failures: 0, failed: None, silent_since: None, next_question: None });
             }
         }
         self.rows.sort_by_key(|row| row.node.origin);
     }
 
-    fn next(&mut self, now: Instant) -> Option<Node> {
+    fn next(&mut self, now: Instant) -> Option<Choice> {
+        let has_found_overdue = self.rows.iter().any(|row| row.is_overdue(now));
+        if has_found_overdue {
+            self.has_failure = true;
+            self.leader.take_if(|leader| self.rows.iter().any(|row| row.node == *leader && row.is_overdue(now)));
+        }
         let (before, after) = self.rows.split_at(self.next.checked_rem(self.rows.len())?);
-        let avoided = |row: &&Row| row.avoided_until.filter(|until| *until > now);
         // Of several equal rows, `min_by_key` returns the first.
-        let in_turn = || after.iter().chain(before).min_by_key(avoided);
+        let in_turn = || after.iter().chain(before).min_by_key(|row| row.health(now));
         let node = self.rows.iter().find(|row| Some(row.node) == self.leader).or_else(in_turn)?.node;
         self.next = self.rows.iter().position(|row| row.node == node)? + 1;
-        Some(node)
+        let to_ask = if has_found_overdue { self.begin_questions(node, now) } else { vec![] };
+        Some(Choice { node, has_found_overdue, to_ask })
+    }
+
+    /// The overdue nodes, other than `chosen`, that are due for a question.
+    fn begin_questions(&mut self, chosen: Node, now: Instant) -> Vec<Node> {
+        let mut nodes = vec![];
+        for row in &mut self.rows {
+            if row.node != chosen && row.is_overdue(now) && row.next_question.is_none_or(|at| now >= at) {
+                // This also ends a question whose runtime has stopped.
+                row.next_question = Some(now + ASK_TIMEOUT + ASK_EVERY);
+                nodes.push(row.node);
+            }
+        }
+        nodes
     }
 }
 
@@ -257,7 +354,7 @@ mod tests {
     }
 
     async fn next(nodes: &Arc<Nodes>) -> Node {
-        nodes.next().await.unwrap()
+        nodes.next().await.unwrap().node
     }
 
     #[tokio::test]
@@ -299,6 +396,31 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn overdue_node_is_the_last_choice_and_is_asked_while_it_is_skipped() {
+        let (nodes, _) = nodes(&[1, 2, 3]);
+        let (all, start) = (nodes.in_order(Duration::from_mins(1)).await.unwrap(), Instant::now());
+        let at = |millis| start + Duration::from_millis(millis);
+        let choose = |millis| nodes.table.lock().next(at(millis)).map(|it| (it.node, it.to_ask)).unwrap();
+        nodes.succeeded(all[0], Some(Role::Leader));
+        nodes.sent(all[0], at(0));
+        nodes.sent(all[0], at(400));
+        assert_eq!(choose(499), (all[0], vec![]));
+        assert_eq!(choose(500), (all[1], vec![all[0]]));
+        assert_eq!([choose(2000), choose(2000)], [(all[2], vec![]), (all[1], vec![])], "one question at a time");
+        nodes.asked(all[0], at(1500));
+        assert_eq!([choose(2499).1, choose(2500).1], [vec![], vec![all[0]]]);
+
+        nodes.sent(all[1], at(100));
+        nodes.table.lock().rows[2].failed = Some(at(2500));
+        assert_eq!(choose(2500).0, all[2], "a failure is better than silence");
+        nodes.sent(all[2], at(50));
+        assert_eq!(choose(2500).0, all[1], "it became overdue last");
+        nodes.heard(all[0]);
+        nodes.heard(all[1]);
+        assert_eq!([choose(2500).0, choose(2500).0], [all[0], all[1]], "the old leader only takes its turn");
+    }
+
+    #[tokio::test]
     async fn order_begins_with_the_node_that_answered_or_after_the_one_that_failed() {
         let (nodes, _) = nodes(&[1, 2, 3]);
         let order = async || nodes.in_order(Duration::from_mins(1)).await.unwrap();
@@ -310,6 +432,8 @@ mod tests {
         assert_eq!(order().await, [all[2], all[0], all[1]]);
         nodes.failed(all[2]);
         assert_eq!(order().await, all);
+        nodes.sent(all[0], Instant::now() - OVERDUE_AFTER);
+        assert_eq!(order().await, [all[1], all[2], all[0]]);
     }
 
     #[tokio::test]

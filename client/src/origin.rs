@@ -23,6 +23,11 @@ pub(crate) struct Origin {
 impl Origin {
     /// Parses `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`. Without a port it is that of the scheme.
     pub fn parse(url: &str) -> Result<Self, Error> {
+        if url.contains('@') {
+            // The URL is left out, because it may have a password.
+            let text = "an endpoint has a user or a password; remove them, and give the client a token instead";
+            return Err(Error::Invalid(text.to_owned()));
+        }
         let invalid = |why: &str| Error::Invalid(format!("{url:?} is not an endpoint: {why}"));
         let form = "write it like http://quorate:20001";
         let with_scheme = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
@@ -32,8 +37,7 @@ impl Origin {
             Some(scheme) if *scheme == Scheme::HTTPS => true,
             _ => return Err(invalid(form)),
         };
-        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@'));
-        let authority = authority.ok_or_else(|| invalid(form))?;
+        let authority = uri.authority().ok_or_else(|| invalid(form))?;
         if uri.path() != "/" || uri.query().is_some() {
             return Err(invalid("leave out the path"));
         }
@@ -70,9 +74,17 @@ mod tests {
         assert_eq!(parts("quorate:20001").unwrap(), (false, "quorate".into(), 20001));
         assert_eq!(parts("https://edge.example/").unwrap(), (true, "edge.example".into(), 443));
         assert_eq!(parts("http://[::1]:8080").unwrap(), (false, "::1".into(), 8080));
-        for wrong in ["", "ftp://a", "http://", "http://a/v1", "http://a?b", "http://user@a", "http://a:x"] {
+        for wrong in ["", "ftp://a", "http://", "http://a/v1", "http://a?b", "http://a:x"] {
             let error = parts(wrong).unwrap_err().to_string();
             assert!(error.contains(&format!("{wrong:?}")), "{error}");
+        }
+    }
+
+    #[test]
+    fn error_shows_neither_user_nor_password() {
+        for url in ["http://secret@a", "https://me:secret@a:1", "me:secret@a", "ftp://me:secret/ #@a"] {
+            let error = Origin::parse(url).unwrap_err().to_string();
+            assert!(error.contains("password") && !error.contains("secret"), "{error}");
         }
     }
 }

@@ -4,8 +4,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::Request;
@@ -28,6 +29,9 @@ use crate::nodes::NODES_MAX;
 const REQUESTS_MAX: usize = 128;
 /// A node closes connections that are idle for ten minutes.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long connections get new requests. Behind one address, only new connections reach the nodes that were added. The
+/// time is random, so that clients that start together do not reconnect together.
+const LIFETIME_MILLIS: Range<u64> = 50_000..70_000;
 /// A connection whose node has vanished breaks after four seconds, so that a client that waits for a lock asks another
 /// node before it loses its place in the queue.
 const KEEPALIVE_TIME: Duration = Duration::from_secs(2);
@@ -35,6 +39,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEPALIVE_RETRIES: u32 = 2;
 
 /// How connections to an endpoint are opened.
+#[derive(Clone)]
 pub(crate) enum Route {
     Tcp {
         /// What a node's certificate must contain; `None` without TLS.
@@ -51,17 +56,26 @@ pub(crate) enum Queue {
     Common,
     /// They give quota back, so they must not wait behind the checks that need it.
     Settlements,
+    /// Checks from a combined request that the node will keep waiting, which must not delay those that it answers.
+    HandedBack,
 }
 
 type QueueOfNode = (Option<SocketAddr>, Queue);
 type Sender = Box<dyn Fn(Request<Full<Bytes>>) -> ResponseFuture + Send + Sync>;
+
+/// Connections that are retired together. When this is dropped, each of them closes after its last response.
+struct Generation {
+    sender: Sender,
+    end: Instant,
+}
 
 pub(crate) struct Pool {
     runtime: Id,
     /// A task of the runtime holds the other end, until the runtime or this pool is dropped.
     alive: oneshot::Sender<()>,
     tls: Arc<ClientConfig>,
-    sender: Sender,
+    route: Route,
+    generation: Mutex<Generation>,
     /// For each queue that has requests now.
     turns: Mutex<HashMap<QueueOfNode, Weak<Semaphore>>>,
     /// For each node that got a check. Idle ones are removed when there are `NODES_MAX`.
@@ -73,8 +87,15 @@ impl Pool {
     pub fn new(route: &Route, tls: &Arc<ClientConfig>) -> Self {
         let (alive, dropped) = oneshot::channel();
         tokio::spawn(dropped);
-        let (runtime, sender) = (Handle::current().id(), route.sender(tls));
-        Self { runtime, alive, tls: Arc::clone(tls), sender, turns: Mutex::default(), combiners: Mutex::default() }
+        Self {
+            runtime: Handle::current().id(),
+            alive,
+            tls: Arc::clone(tls),
+            route: route.clone(),
+            generation: Mutex::new(Generation::new(route, tls)),
+            turns: Mutex::default(),
+            combiners: Mutex::default(),
+        }
     }
 
     /// Whether its runtime still exists.
@@ -93,6 +114,11 @@ impl Pool {
     /// Waits until this node may get another request from this queue. The turn ends when the result is dropped.
     pub async fn turn(&self, node: Option<SocketAddr>, queue: Queue) -> Option<OwnedSemaphorePermit> {
         self.turns_of((node, queue)).acquire_owned().await.ok()
+    }
+
+    /// Whether more than half of the common turns for this node are taken.
+    pub fn is_crowded(&self, node: Option<SocketAddr>) -> bool {
+        self.turns_of((node, Queue::Common)).available_permits() < REQUESTS_MAX / 2
     }
 
     fn turns_of(&self, queue: QueueOfNode) -> Arc<Semaphore> {
@@ -114,7 +140,18 @@ impl Pool {
     }
 
     pub fn send(&self, request: Request<Full<Bytes>>) -> ResponseFuture {
-        (self.sender)(request)
+        let mut generation = self.generation.lock();
+        if Instant::now() >= generation.end {
+            *generation = Generation::new(&self.route, &self.tls);
+        }
+        (generation.sender)(request)
+    }
+}
+
+impl Generation {
+    fn new(route: &Route, tls: &ClientConfig) -> Self {
+        let lifetime = Duration::from_millis(rand::random_range(LIFETIME_MILLIS));
+        Self { sender: route.sender(tls), end: Instant::now() + lifetime }
     }
 }
 
@@ -163,4 +200,44 @@ fn pooled(connector: impl Connect + Clone + Send + Sync + 'static) -> Sender {
         .pool_max_idle_per_host(REQUESTS_MAX)
         .build(connector);
     Box::new(move |request| client.request(request))
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::{UnixListener, UnixStream};
+
+    use super::*;
+
+    async fn read_request(connection: &mut BufReader<UnixStream>) {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert!(connection.read_line(&mut head).await.unwrap() > 0, "the connection was closed");
+        }
+    }
+
+    async fn respond(connection: &mut BufReader<UnixStream>) {
+        connection.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn old_connection_finishes_its_request_and_is_closed() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("socket");
+        let listener = UnixListener::bind(&path).unwrap();
+        let pool = Pool::new(&Route::Socket(path), &Arc::new(crate::tls::config(&[]).unwrap()));
+        let send = || tokio::spawn(pool.send(Request::get("http://node/").body(Full::default()).unwrap()));
+        let test = async {
+            let in_flight = send();
+            let mut old = BufReader::new(listener.accept().await.unwrap().0);
+            read_request(&mut old).await;
+            pool.generation.lock().end = Instant::now();
+            let _next = send();
+            let _new = listener.accept().await.unwrap();
+            respond(&mut old).await;
+            assert_eq!(in_flight.await.unwrap().unwrap().status(), 204);
+            assert_eq!(old.read(&mut [0]).await.unwrap(), 0, "it gets no further request");
+        };
+        tokio::time::timeout(Duration::from_secs(20), test).await.expect("the old connection stays open");
+    }
 }

@@ -10,16 +10,20 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 use crate::answer::Answer;
-use crate::calls::{Call, Caller};
+use crate::calls::Caller;
 use crate::clock::Deadline;
+use crate::deciding::PendingDecision;
 use crate::decision_body::read_decision;
 use crate::encoding::{duration, seconds};
 use crate::error::{FailsWith, joined};
+use crate::request::{Call, Purpose};
 use crate::settlement::Usage;
-use crate::{Check, CodedError, Decision, Error, ErrorType, OnUnavailable, Settlement, SettlementByUnit, mistakes};
+use crate::throttle::Warning;
+use crate::{Check, CodedError, Decision, Error, ErrorType, Operation, Settlement, SettlementByUnit, mistakes};
 
 const TTL: Duration = Duration::from_mins(1);
 /// How long after its end a reservation can be settled.
@@ -46,6 +50,7 @@ pub struct ReservationRequest<E = Error> {
 
 impl<E: ErrorType> ReservationRequest<E> {
     pub(crate) fn new(caller: Arc<Caller>, check: Check) -> Self {
+        let check = check.with_id(true);
         Self { caller, check, ttl: TTL, slots: 1, wait: Duration::ZERO, is_renewed: false, fails_with: PhantomData }
     }
 
@@ -75,6 +80,24 @@ impl<E: ErrorType> ReservationRequest<E> {
     }
 
     async fn send(self) -> Result<Reservation<E>, CodedError> {
+        let pending = PendingDecision::begin(&self.caller, Operation::Reserve, &self.check);
+        let (result, hold) = match self.ask().await {
+            Ok((decision, hold)) => (Ok(decision), hold),
+            Err(error) => (Err(error), None),
+        };
+        let decision = pending.finish(result)?;
+        if !decision.admitted {
+            return Err(Error::Denied(Box::new(decision)).into());
+        }
+        let hold = hold.map(|hold| {
+            let keeper = self.is_renewed.then(|| tokio::spawn(hold.clone().keep(self.ttl)).abort_handle());
+            (hold, keeper)
+        });
+        Ok(Reservation::new(hold, &self.check, decision))
+    }
+
+    /// The decision of the nodes, and what they have reserved.
+    async fn ask(&self) -> Result<(Decision, Option<Hold>), CodedError> {
         #[derive(Serialize)]
         struct Body<'a> {
             #[serde(flatten)]
@@ -82,29 +105,19 @@ impl<E: ErrorType> ReservationRequest<E> {
             ttl: String,
             slots: u64,
         }
-        let check = self.check.with_id(true);
-        let body = Body { check: &check, ttl: duration(self.ttl), slots: self.slots };
-        let call = Call::new(Method::POST, "/v1/holds").json(&body)?.repeatable(true).waits(self.wait);
-        let result = self.caller.call(&call).await;
+        let Self { caller, check, .. } = self;
+        let body = Body { check, ttl: duration(self.ttl), slots: self.slots };
+        let call = Call::new(Method::POST, "/v1/holds").purpose(Purpose::Reservation);
+        let call = call.json(&body)?.repeatable(true).waits(self.wait);
+        let result = caller.ask(&call, check.domain_name()).await;
         if matches!(result, Err(CodedError { error: Error::Unavailable { may_have_happened: true, .. }, .. })) {
-            tokio::spawn(cancel(Arc::clone(&self.caller), call, self.ttl, Usage::cancelled(&check)));
+            let cancel = cancel(Arc::clone(caller), call.settles(), self.ttl, Usage::cancelled(check));
+            tokio::spawn(caller.activity.track(cancel));
         }
-        let mut answer = match (result, self.caller.on_unavailable) {
-            (Err(coded), OnUnavailable::Allow) if coded.error.is_unavailable() => {
-                return Ok(Reservation::new(None, &check, Decision::unavailable(true)));
-            }
-            (Err(coded), OnUnavailable::Deny) if coded.error.is_unavailable() => {
-                return Err(Error::Denied(Box::new(Decision::unavailable(false))).into());
-            }
-            (answer, _) => answer?,
-        };
-        let decision = read_decision(&mut answer, &check)?;
-        if !decision.admitted {
-            return Err(Error::Denied(Box::new(decision)).into());
-        }
-        let hold = Hold::read(self.caller, &answer)?;
-        let keeper = self.is_renewed.then(|| tokio::spawn(hold.clone().keep(self.ttl)).abort_handle());
-        Ok(Reservation::new(Some((hold, keeper)), &check, decision))
+        let mut answer = result?;
+        let decision = read_decision(&mut answer, check, &caller.throttle)?;
+        let is_reserved = decision.admitted && !decision.is_unavailable;
+        Ok((decision, is_reserved.then(|| Hold::read(Arc::clone(caller), &answer)).transpose()?))
     }
 }
 
@@ -114,7 +127,7 @@ impl<E: ErrorType> IntoFuture for ReservationRequest<E> {
 
     fn into_future(self) -> Self::IntoFuture {
         // In a task of its own it ends even if the caller gives up. The reservation is dropped then, and so settled.
-        Box::pin(async { joined(tokio::spawn(self.send())).await })
+        Box::pin(async { joined(tokio::spawn(Arc::clone(&self.caller.activity).track(self.send()))).await })
     }
 }
 
@@ -179,6 +192,26 @@ struct Hold {
     end: Deadline,
 }
 
+/// A settlement in the background. It is dropped unfinished if its runtime ends first.
+struct Unsettled {
+    hold: Hold,
+    used: Usage,
+    is_finished: bool,
+}
+
+impl Drop for Unsettled {
+    fn drop(&mut self) {
+        if !self.is_finished && self.hold.caller.throttle.is_due(Warning::SettlementInterrupted) {
+            tracing::warn!(
+                hits = self.used.hits(),
+                costs = ?self.used.costs(),
+                "the runtime ended before a reservation was settled, so all of it may stay charged; await \
+                 `Client::drain` before the runtime ends"
+            );
+        }
+    }
+}
+
 impl<E: ErrorType> Reservation<E> {
     fn new(hold: Option<(Hold, Option<AbortHandle>)>, check: &Check, decision: Decision) -> Self {
         Self { hold, used: Mutex::new(Usage::of(check)), decision, runtime: Handle::current(), fails_with: PhantomData }
@@ -206,7 +239,7 @@ impl<E: ErrorType> Reservation<E> {
     }
 
     /// The hits that are reserved: fewer than requested only if the check was [partial](Check::partial). It is 0 if no
-    /// node decided, and [`OnUnavailable::Allow`] admitted the request.
+    /// node decided, and [`OnUnavailable::Allow`](crate::OnUnavailable::Allow) admitted the request.
     pub fn granted(&self) -> u64 {
         self.decision.granted
     }
@@ -231,28 +264,36 @@ impl<E: ErrorType> Reservation<E> {
     /// As for `settle`.
     pub async fn settle_by_unit(mut self) -> Result<SettlementByUnit, E> {
         let Some((hold, keeper)) = self.hold.take() else { return Ok(SettlementByUnit::default()) };
-        let used = self.take_usage();
+        let (used, activity) = (self.take_usage(&hold), Arc::clone(&hold.caller.activity));
+        let (interest, _waiting) = oneshot::channel::<()>();
         // In a task of its own it ends even if the caller gives up.
         let settle = async move {
             let result = hold.settle(&used).await;
             if result.as_ref().is_err_and(|coded| coded.error.is_unavailable()) {
                 tokio::spawn(hold.settle_in_background(used, keeper));
-            } else if let Some(keeper) = keeper {
+                return result;
+            }
+            if let Some(keeper) = keeper {
                 keeper.abort();
+            }
+            if let Err(coded) = &result
+                && interest.is_closed()
+            {
+                hold.warn_of_failed_settlement(&coded.error, &used);
             }
             result
         };
-        joined(tokio::spawn(settle)).await
+        joined(tokio::spawn(activity.track(settle))).await
     }
 }
 
 impl<E> Reservation<E> {
     /// What is to be settled.
-    fn take_usage(&mut self) -> Usage {
+    fn take_usage(&mut self, hold: &Hold) -> Usage {
         let used = std::mem::take(self.used.get_mut());
-        mistakes::warn_of_uncounted_units(&used.uncounted_units());
+        mistakes::warn_of_uncounted_units(&hold.caller.throttle, &used.uncounted_units());
         if used.hits() > 0 {
-            mistakes::warn_of_unused_hits(&self.decision);
+            mistakes::warn_of_unused_hits(&hold.caller.throttle, &self.decision);
         }
         used
     }
@@ -261,7 +302,7 @@ impl<E> Reservation<E> {
 impl<E> Drop for Reservation<E> {
     fn drop(&mut self) {
         if let Some((hold, keeper)) = self.hold.take() {
-            let used = self.take_usage();
+            let used = self.take_usage(&hold);
             self.runtime.spawn(hold.settle_in_background(used, keeper));
         }
     }
@@ -279,28 +320,50 @@ impl Hold {
         let answer = self.caller.call(&call.repeatable(true).settles()).await?;
         match answer.status {
             StatusCode::OK => {
-                Ok(answer.parse().inspect(|it: &SettlementByUnit| mistakes::warn_of_unused_costs(&it.unused_costs))?)
+                let settled: SettlementByUnit = answer.parse()?;
+                mistakes::warn_of_unused_costs(&self.caller.throttle, &settled.unused_costs);
+                Ok(settled)
             }
             StatusCode::NOT_FOUND => Err(answer.coded(Error::Ended("the reservation".to_owned()))),
             _ => Err(answer.refused()),
         }
     }
 
-    /// Tries until a node answers, or until nobody can settle the reservation any more.
-    async fn settle_in_background(self, used: Usage, keeper: Option<AbortHandle>) {
+    /// The task that settles a reservation for which no caller waits.
+    fn settle_in_background(self, used: Usage, keeper: Option<AbortHandle>) -> impl Future<Output = ()> {
         if let Some(keeper) = keeper {
             keeper.abort();
         }
+        let activity = Arc::clone(&self.caller.activity);
+        let unsettled = Unsettled { hold: self, used, is_finished: false };
+        activity.track(async move {
+            // Otherwise the block would capture only the fields that it names.
+            let mut unsettled = unsettled;
+            unsettled.hold.settle_persistently(&unsettled.used).await;
+            unsettled.is_finished = true;
+        })
+    }
+
+    /// Tries until a node answers, or until nobody can settle the reservation any more.
+    async fn settle_persistently(&self, used: &Usage) {
         let give_up = self.end.max(Deadline::now()).after(SETTLED_AFTER_END);
-        loop {
-            match self.settle(&used).await {
-                Ok(_) => return,
-                Err(CodedError { error, .. }) if !error.is_unavailable() || give_up.has_passed() => {
-                    tracing::warn!(%error, hits = used.hits(), "a reservation was not settled, so all of it stays charged");
-                    return;
-                }
-                Err(_) => tokio::time::sleep(PAUSE).await,
+        while let Err(CodedError { error, .. }) = self.settle(used).await {
+            if !error.is_unavailable() || give_up.has_passed() {
+                return self.warn_of_failed_settlement(&error, used);
             }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    fn warn_of_failed_settlement(&self, error: &Error, used: &Usage) {
+        let warning = match error {
+            Error::Ended(_) => Warning::SettlementTooLate,
+            Error::Unavailable { .. } => Warning::SettlementUnanswered,
+            _ => Warning::SettlementRefused,
+        };
+        if self.caller.throttle.is_due(warning) {
+            let (hits, costs) = (used.hits(), used.costs());
+            tracing::warn!(%error, hits, ?costs, "a reservation was not settled, so all of it stays charged");
         }
     }
 
@@ -314,7 +377,8 @@ impl Hold {
             let deadline = self.caller.deadline_for(left.max(TTL_MIN) / 3).min(self.caller.deadline);
             let call = Call::new(Method::POST, format!("{}/renew", self.path)).json(&json!({ "ttl": duration(ttl) }));
             let Ok(call) = call else { return };
-            match self.caller.call(&call.repeatable(true).urgent().deadline(deadline)).await {
+            match self.caller.call(&call.purpose(Purpose::FollowUp).repeatable(true).urgent().deadline(deadline)).await
+            {
                 Ok(answer) if answer.status == StatusCode::OK => {
                     if let Ok(Renewed { expires_in_seconds }) = answer.parse() {
                         self.end = answer.sent.after(seconds(expires_in_seconds));
@@ -322,7 +386,9 @@ impl Hold {
                 }
                 Ok(answer) => {
                     let error = answer.refused();
-                    tracing::warn!(%error, "a reservation was not renewed, and has ended");
+                    if self.caller.throttle.is_due(Warning::RenewalRefused) {
+                        tracing::warn!(%error, "a reservation was not renewed, and has ended");
+                    }
                     return;
                 }
                 Err(error) => tracing::debug!(%error, "a reservation was not renewed yet"),

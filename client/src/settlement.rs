@@ -72,6 +72,10 @@ impl Usage {
         self.costs.get(unit).copied().unwrap_or(0)
     }
 
+    pub fn costs(&self) -> &BTreeMap<String, u64> {
+        &self.costs
+    }
+
     /// The reserved units that stay charged, because only something else was counted.
     pub fn uncounted_units(&self) -> Vec<&str> {
         let has_counted = self.hits.is_some() || !self.costs.is_empty();

@@ -21,6 +21,10 @@ pub(crate) fn config(authorities: &[u8]) -> Result<ClientConfig, Error> {
     Ok(builder.map_err(|error| invalid(&error))?.with_root_certificates(roots).with_no_client_auth())
 }
 
+pub(crate) fn has_certificate(pem: &[u8]) -> bool {
+    CertificateDer::pem_slice_iter(pem).next().is_some()
+}
+
 /// The name that a node's certificate must contain.
 pub(crate) fn server_name(name: &str) -> Result<ServerName<'static>, Error> {
     ServerName::try_from(name.to_owned())

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use quorate_client::{Client, ClientBuilder, Decision, Error};
+use quorate_client::{Check, Client, Decision, Error};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
@@ -13,10 +13,6 @@ use tokio::task::JoinHandle;
 use crate::fake_node::{FakeNode, Request};
 
 type Pending = JoinHandle<Result<Decision, Error>>;
-
-fn builder(node: &FakeNode) -> ClientBuilder {
-    Client::builder().endpoint(&node.url).deadline(Duration::from_secs(50))
-}
 
 fn spawn(client: &Client, id: &'static str) -> Pending {
     let client = client.clone();
@@ -27,7 +23,26 @@ async fn is_admitted(check: Pending) -> bool {
     check.await.unwrap().unwrap().admitted
 }
 
-/// Starts a check that gets no response, so that further ones are collected.
+/// Starts these checks behind one that is then cancelled, and returns their combined request.
+async fn combine<const N: usize>(
+    client: &Client,
+    node: &mut FakeNode,
+    ids: [&'static str; N],
+) -> ([Pending; N], Request) {
+    // A new client resolves its endpoint first, which would let the checks pass each other.
+    let (first, request) = stall(client, node).await;
+    request.admit();
+    assert!(is_admitted(first).await);
+    let (lone, checks) = (spawn(client, "lone"), ids.map(|id| spawn(client, id)));
+    let mut requests = [node.next().await, node.next().await];
+    lone.abort();
+    requests.sort_by_key(|request| request.clients() == ["lone"]);
+    let [combined, _lone] = requests;
+    assert_eq!(combined.clients(), ids);
+    (checks, combined)
+}
+
+/// Starts a check that gets no response yet.
 async fn stall(client: &Client, node: &mut FakeNode) -> (Pending, Request) {
     (spawn(client, "stalled"), node.next().await)
 }
@@ -35,8 +50,7 @@ async fn stall(client: &Client, node: &mut FakeNode) -> (Pending, Request) {
 #[tokio::test]
 async fn combined_response_that_is_wrong_admits_nobody() {
     let mut node = FakeNode::start("leader").await;
-    let client = builder(&node).build().unwrap();
-    let _stalled = stall(&client, &mut node).await;
+    let client = node.builder().build().unwrap();
     let admission = json!({ "admitted": true, "limits": [] });
     let part = json!({ "status": 200, "body": admission });
     for (status, body, reason) in [
@@ -45,8 +59,8 @@ async fn combined_response_that_is_wrong_admits_nobody() {
         (StatusCode::OK, json!({ "responses": [part, {}] }), "no valid status"),
         (StatusCode::SERVICE_UNAVAILABLE, json!({ "error": "too many bodies" }), "too many bodies"),
     ] {
-        let checks = ["a", "b"].map(|id| spawn(&client, id));
-        node.next().await.respond(status, &body);
+        let (checks, request) = combine(&client, &mut node, ["a", "b"]).await;
+        request.respond(status, &body);
         for check in checks {
             let error = check.await.unwrap().unwrap_err();
             assert!(matches!(error, Error::Unavailable { may_have_happened: true, .. }), "{error:?}");
@@ -58,12 +72,8 @@ async fn combined_response_that_is_wrong_admits_nobody() {
 #[tokio::test]
 async fn request_ends_with_its_last_caller_and_not_with_its_first() {
     let mut node = FakeNode::start("leader").await;
-    let client = builder(&node).build().unwrap();
-    let (lone, _request) = stall(&client, &mut node).await;
-    let [first, second] = ["a", "b"].map(|id| spawn(&client, id));
-    lone.abort();
-    let request = node.next().await;
-    assert_eq!(request.clients(), ["a", "b"]);
+    let client = node.builder().build().unwrap();
+    let ([first, second], request) = combine(&client, &mut node, ["a", "b"]).await;
     first.abort();
     assert!(first.await.unwrap_err().is_cancelled());
     request.admit();
@@ -85,7 +95,7 @@ async fn request_ends_with_its_last_caller_and_not_with_its_first() {
 #[tokio::test]
 async fn checks_wait_behind_128_requests_and_a_settlement_does_not() {
     let mut node = FakeNode::start("leader").await;
-    let client = builder(&node).build().unwrap();
+    let client = node.builder().build().unwrap();
     let hold = json!({ "admitted": true, "limits": [], "hold": { "id": "7", "expiresInSeconds": 60 } });
     let (reservation, ()) =
         tokio::join!(client.reserve("a"), async { node.next().await.respond(StatusCode::OK, &hold) });
@@ -112,21 +122,79 @@ async fn checks_wait_behind_128_requests_and_a_settlement_does_not() {
     assert!(is_admitted(waiting).await);
 }
 
+#[tokio::test]
+async fn checks_that_are_handed_back_take_no_turns_from_others() {
+    let mut node = FakeNode::start("leader").await;
+    let client = node.builder().build().unwrap();
+    let mut waiting = vec![];
+    for _ in 0..2 {
+        let (_checks, request) = combine(&client, &mut node, ["closed"; 64]).await;
+        request.respond(StatusCode::OK, &json!({ "responses": vec![json!({ "resend": true }); 64] }));
+        for _ in 0..64 {
+            waiting.push(node.next().await);
+        }
+    }
+    let (open, request) = stall(&client, &mut node).await;
+    request.admit();
+    assert!(is_admitted(open).await);
+}
+
+#[tokio::test]
+async fn lone_check_can_be_handed_back_when_turns_are_scarce() {
+    let mut node = FakeNode::start("leader").await;
+    let client = node.builder().build().unwrap();
+    let mut stalled = vec![];
+    for _ in 0..64 {
+        stalled.push(stall(&client, &mut node).await);
+    }
+    assert!(stalled.iter().all(|(_, request)| request.body["requests"].is_null()));
+    // Longer than checks are collected behind a request.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let (_checks, request) = combine(&client, &mut node, ["a"]).await;
+    assert!(request.body["requests"].is_array(), "{}", request.body);
+}
+
+#[tokio::test]
+async fn attempt_after_a_timeout_is_sent_singly_with_its_own_time() {
+    let mut node = FakeNode::start("leader").await;
+    let client = node.builder().deadline(Duration::from_secs(4)).build().unwrap();
+    for id in ["a", "b", "c"] {
+        let client = client.clone();
+        tokio::spawn(async move { client.check(Check::client(id).exactly_once()).await });
+    }
+    let mut first: Vec<Request> = vec![];
+    while first.iter().map(|request| request.clients().len()).sum::<usize>() < 3 {
+        first.push(node.next().await);
+    }
+    for _ in 0..3 {
+        let request = node.next().await;
+        assert_eq!(request.clients().len(), 1);
+        first.push(request);
+    }
+    for request in first {
+        let millis = request.headers["quorate-timeout"].to_str().unwrap().strip_suffix("ms").unwrap();
+        assert!((1..=1950).contains(&millis.parse().unwrap()), "{millis}");
+    }
+}
+
 #[test]
 fn runtime_that_pauses_or_ends_with_collected_checks_strands_no_other() {
     let runtime = || Builder::new_current_thread().enable_all().build().unwrap();
     let (server, paused, other) = (Runtime::new().unwrap(), runtime(), runtime());
     let mut node = server.block_on(FakeNode::start("leader"));
-    let client = builder(&node).build().unwrap();
+    let client = node.builder().build().unwrap();
     let _stalled = paused.block_on(stall(&client, &mut node));
-    let mut collected = Box::pin(client.check("collected"));
+    let mut checks = [Box::pin(client.check("lone")), Box::pin(client.check("collected"))];
     paused.block_on(std::future::poll_fn(|context| {
-        assert!(collected.as_mut().poll(context).is_pending());
+        assert!(checks.iter_mut().all(|check| check.as_mut().poll(context).is_pending()));
         std::task::Poll::Ready(())
     }));
     let mut check = async || {
         let check = spawn(&client, "other");
-        let request = node.next().await;
+        let mut request = node.next().await;
+        if request.clients() == ["lone"] {
+            request = node.next().await;
+        }
         assert_eq!(request.clients(), ["other"]);
         request.admit();
         assert!(is_admitted(check).await);
@@ -139,7 +207,7 @@ fn runtime_that_pauses_or_ends_with_collected_checks_strands_no_other() {
 #[tokio::test]
 async fn leader_is_preferred_only_on_request_and_never_in_order() {
     let (mut follower, mut leader) = (FakeNode::start("follower").await, FakeNode::start("leader").await);
-    let turns = builder(&follower).endpoint(&leader.url);
+    let turns = follower.builder().endpoint(&leader.url);
     for (builder, expected) in
         [(turns.clone(), 2), (turns.clone().prefer_leader(), 4), (turns.in_order().prefer_leader(), 0)]
     {
@@ -158,29 +226,4 @@ async fn leader_is_preferred_only_on_request_and_never_in_order() {
         }
         assert_eq!(at_leader, expected);
     }
-}
-
-#[tokio::test]
-async fn silent_leader_is_left_although_callers_cancel_before_their_deadline() {
-    let (mut follower, mut leader) = (FakeNode::start("follower").await, FakeNode::start("leader").await);
-    let client = builder(&follower).endpoint(&leader.url).prefer_leader().build().unwrap();
-    let mut next = async || {
-        tokio::select! {
-            request = follower.next() => ("follower", request),
-            request = leader.next() => ("leader", request),
-        }
-    };
-    // One of them finds the leader.
-    for _ in 0..2 {
-        let check = spawn(&client, "a");
-        next().await.1.admit();
-        assert!(is_admitted(check).await);
-    }
-    let cancelled = spawn(&client, "a");
-    let (role, _unanswered) = next().await;
-    assert_eq!(role, "leader");
-    cancelled.abort();
-    assert!(cancelled.await.unwrap_err().is_cancelled());
-    let _check = spawn(&client, "a");
-    assert_eq!(next().await.0, "follower");
 }

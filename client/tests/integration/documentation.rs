@@ -1,11 +1,13 @@
 //! The examples work, and the pages show no other code.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::body::Body;
+use axum::extract::ConnectInfo;
 use http::Request;
-use quorate_client::{Check, Client, Error, OnUnavailable, hashed_key};
+use quorate_client::{Check, Client, Error, hashed_key};
 use tower::ServiceExt as _;
 
 use crate::{Nodes, remaining};
@@ -22,6 +24,9 @@ mod layer;
 #[path = "../../examples/lock.rs"]
 #[allow(dead_code, reason = "its `main` is not used")]
 mod lock;
+#[path = "../../examples/production.rs"]
+#[allow(dead_code, reason = "its `main` is not used")]
+mod production;
 #[path = "../../examples/tokens.rs"]
 #[allow(dead_code, reason = "its `main` is not used")]
 mod tokens;
@@ -44,21 +49,7 @@ fn without_spaces(code: &str) -> String {
     code.split_whitespace().collect()
 }
 
-/// How the guide creates clients. They connect with their first request, so this needs no nodes.
-fn secured(authorities: Vec<u8>, token: &str) -> Result<Client, Error> {
-    let client = Client::builder().endpoint("https://quorate:20001").authorities(authorities).token(token).build()?;
-    Ok(client)
-}
-
-fn impatient() -> Result<Client, Error> {
-    let client = Client::builder()
-        .endpoint("http://localhost:20001")
-        .deadline(Duration::from_millis(500))
-        .on_unavailable(OnUnavailable::Allow)
-        .build()?;
-    Ok(client)
-}
-
+/// It connects with its first request, so this needs no nodes.
 fn direct() -> Result<Client, Error> {
     let client = Client::builder().endpoint("http://edge-ready--peers:20001").prefer_leader().build()?;
     Ok(client)
@@ -66,10 +57,11 @@ fn direct() -> Result<Client, Error> {
 
 #[test]
 fn pages_show_only_code_that_is_tested() {
-    let sources = ["accounts", "check", "layer", "lock", "tokens"].map(|name| format!("examples/{name}.rs"));
+    let sources =
+        ["accounts", "check", "layer", "lock", "production", "tokens"].map(|name| format!("examples/{name}.rs"));
     let sources = sources.iter().map(String::as_str).chain(["tests/integration/documentation.rs"]);
     let tested: String = sources.map(|source| without_spaces(&read(source))).collect();
-    for (page, count) in [("README.md", 2), (GUIDE, 17)] {
+    for (page, count) in [("README.md", 2), (GUIDE, 20)] {
         let shown = blocks(page, "rust");
         assert_eq!(shown.len(), count, "{page}");
         for block in shown {
@@ -80,7 +72,11 @@ fn pages_show_only_code_that_is_tested() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn examples_work() {
-    assert!(secured(vec![], "3b1f").is_ok() && impatient().is_ok() && direct().is_ok());
+    assert!(direct().is_ok());
+    let secrets = tempfile::tempdir().unwrap();
+    crate::security::run(secrets.path(), &["certs", "--dir", "."]);
+    std::fs::write(secrets.path().join("token"), "3b1f\n").unwrap();
+    production::secured(secrets.path()).unwrap();
     let policies = tempfile::tempdir().unwrap();
     std::fs::write(policies.path().join("guide.yaml"), blocks(GUIDE, "yaml").join("---\n")).unwrap();
     let nodes = Nodes::start(1, &[("POLICIES", policies.path().to_str().unwrap())]).await;
@@ -101,6 +97,17 @@ async fn examples_work() {
     let request = Request::get("/").header("x-api-key", &b"cl\xe9"[..]).body(Body::empty()).unwrap();
     assert_eq!(service.oneshot(request).await.unwrap().status(), 200);
     assert_eq!(remaining(&client, &hashed_key(b"cl\xe9")).await, 9, "a key that is not ASCII has its own counter");
+
+    let peer = ConnectInfo("[2001:db8:1:2::7]:4711".parse::<SocketAddr>().unwrap());
+    let request = Request::get("/login").extension(peer).body(Body::empty()).unwrap();
+    assert_eq!(layer::login(client.clone()).oneshot(request).await.unwrap().status(), 200);
+    assert_eq!(remaining(&client, "2001:db8:1:2::").await, 9);
+
+    let builder = production::observed(Client::builder().endpoint(crate::closed_endpoint(&nodes.cluster)));
+    let open = production::failing_open(builder).unwrap();
+    assert!(open.check("alice").await.unwrap().admitted);
+    production::shut_down(&open).await;
+    assert!(matches!(open.check("alice").await, Err(Error::Closed)));
 
     assert_eq!(tokens::answer(&client, "How many?").await.unwrap(), "It depends on the limit.");
     let left = client.check(Check::by([("team", "search")]).domain("llm").hits(0)).await.unwrap();

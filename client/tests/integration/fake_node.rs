@@ -1,8 +1,12 @@
 //! A server whose responses a test writes, for orders of events that a real node cannot be made to keep.
 
+use std::time::Duration;
+
 use axum::Router;
 use axum::body::Bytes;
-use http::{StatusCode, Uri};
+use axum::routing::get;
+use http::{HeaderMap, StatusCode, Uri};
+use quorate_client::{Client, ClientBuilder};
 use quorate_harness::cluster::{Cluster, ClusterBuilder, DATA_PORT, TIMEOUT};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -18,6 +22,7 @@ pub struct FakeNode {
 /// A request that waits for its response.
 pub struct Request {
     pub path: String,
+    pub headers: HeaderMap,
     pub body: Value,
     response: oneshot::Sender<(StatusCode, String)>,
 }
@@ -29,15 +34,25 @@ impl FakeNode {
         let listener = TcpListener::bind((cluster.spare_address(100), DATA_PORT)).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let (sender, requests) = mpsc::unbounded_channel();
-        let handle = async move |uri: Uri, body: Bytes| {
+        let handle = async move |uri: Uri, headers: HeaderMap, body: Bytes| {
             let (response, receiver) = oneshot::channel();
-            let _ =
-                sender.send(Request { path: uri.to_string(), body: serde_json::from_slice(&body).unwrap(), response });
+            let _ = sender.send(Request {
+                path: uri.to_string(),
+                headers,
+                body: serde_json::from_slice(&body).unwrap(),
+                response,
+            });
             let (status, body) = receiver.await.unwrap_or_default();
             (status, [("quorate-role", role)], body)
         };
-        tokio::spawn(axum::serve(listener, Router::new().fallback(handle)).into_future());
+        let routes = Router::new().route("/health", get(async || ())).fallback(handle);
+        tokio::spawn(axum::serve(listener, routes).into_future());
         Self { url, requests, _cluster: cluster }
+    }
+
+    /// For a client that waits as long as a test may take.
+    pub fn builder(&self) -> ClientBuilder {
+        Client::builder().endpoint(&self.url).deadline(Duration::from_secs(50))
     }
 
     pub async fn next(&mut self) -> Request {

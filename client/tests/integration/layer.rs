@@ -5,14 +5,18 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::routing::post;
 use axum::{Extension, Router};
-use http::{HeaderMap, Request, Response};
-use quorate_client::{Check, Client, Decision, Error, OnUnavailable, RateLimitLayer, Report, header};
+use http::{HeaderMap, Request, Response, StatusCode};
+use quorate_client::{
+    AddressKey, Check, Client, Credentials, Decision, Error, OnUnavailable, RateLimitLayer, Report, header,
+};
 use quorate_harness::cluster::ClusterBuilder;
+use serde_json::json;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 use tower::{Layer as _, ServiceExt as _};
 
-use crate::{Nodes, closed_endpoint};
+use crate::fake_node::FakeNode;
+use crate::{Nodes, closed_endpoint, log, warnings_with};
 
 fn service(client: Client) -> Router {
     let limit = RateLimitLayer::new(client, |request| {
@@ -89,6 +93,63 @@ async fn client_of_tonic_beyond_the_limit_gets_resource_exhausted() {
     let denied = client.check(HealthCheckRequest::default()).await.unwrap_err();
     assert_eq!((denied.code(), denied.message()), (tonic::Code::ResourceExhausted, "the quota is used up"));
     assert!(denied.metadata().contains_key("retry-after"), "{denied:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_layers_both_list_their_limits() {
+    let nodes = Nodes::start(1, &[]).await;
+    let service = service(nodes.client()).layer(RateLimitLayer::new(nodes.client(), |_| Check::client("everybody")));
+    for (status, outer, inner) in [(200, 9, 6), (200, 8, 2), (429, 7, 2)] {
+        let response = send(&service, "/", &[]).await;
+        assert_eq!(response.status(), status);
+        let limits = text(response.headers(), "ratelimit").split(", ");
+        let left: Vec<_> = limits.map(|limit| limit.split(';').nth(1).unwrap()).collect();
+        assert_eq!(left, [format!("r={outer}"), format!("r={inner}")]);
+        assert_eq!(text(response.headers(), "ratelimit-policy").matches(";q=10;").count(), 2);
+    }
+}
+
+#[tokio::test]
+async fn invalid_check_and_wrong_token_are_each_logged_once_without_the_key() {
+    log::record();
+    let mut node = FakeNode::start("leader").await;
+    let client = node.builder().on_unavailable(OnUnavailable::Allow).build().unwrap();
+    let limit = RateLimitLayer::new(client, |_| Check::client("secret-value").domain("logged-domain"));
+    let service = Router::new().route("/", post(async || "ok")).layer(limit);
+    for (status, reason, expected) in [(400, "secret-value is too long", 429), (401, "unknown token", 200)].repeat(2) {
+        let (status, body) = (StatusCode::from_u16(status).unwrap(), json!({ "error": reason }));
+        let (response, ()) = tokio::join!(send(&service, "/", &[]), async { node.next().await.respond(status, &body) });
+        assert_eq!(response.status(), expected);
+    }
+    assert_eq!(warnings_with(&["logged-domain", "status=400"]), 1);
+    assert_eq!(warnings_with(&["logged-domain", "unknown token", "without a decision"]), 1);
+    assert_eq!(warnings_with(&["secret-value"]), 0);
+}
+
+#[tokio::test]
+async fn closed_client_and_broken_credentials_do_not_fail_open() {
+    let node = FakeNode::start("leader").await;
+    let builder = node.builder().on_unavailable(OnUnavailable::Allow);
+    let closed = builder.clone().build().unwrap();
+    closed.close();
+    let broken = builder.credentials(|| -> Credentials { panic!("no token") }).build().unwrap();
+    for client in [closed, broken] {
+        assert_eq!(send(&service(client), "/", &[]).await.status(), 503);
+    }
+}
+
+#[test]
+fn missing_address_and_that_of_a_proxy_are_each_logged_once() {
+    log::record();
+    let (request, ()) = Request::get("/").header("x-forwarded-for", "192.0.2.7").body(()).unwrap().into_parts();
+    let key = AddressKey::new();
+    assert_eq!(key.of_request(&request, "192.0.2.7".parse().ok()), "192.0.2.7");
+    assert_eq!(warnings_with(&["share one quota"]), 0);
+    for _ in 0..2 {
+        assert_eq!(key.of_request(&request, None), "");
+        assert_eq!(key.of_request(&request, "10.0.0.1".parse().ok()), "10.0.0.1");
+    }
+    assert_eq!([warnings_with(&["has no address"]), warnings_with(&["address of its proxy"])], [1, 1]);
 }
 
 /// A node hangs up on a body that is too long, which must not pass for an outage.

@@ -11,9 +11,13 @@ mod documentation;
 mod error_codes;
 mod fake_node;
 mod layer;
+mod lifecycle;
 mod locks;
+mod log;
 mod proxy;
+mod released;
 mod reservations;
+mod rotation;
 mod security;
 
 include!("nodes.rs");
@@ -34,6 +38,11 @@ async fn eventually<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>
 /// An endpoint that refuses connections. No other test can listen there while `cluster` exists.
 fn closed_endpoint(cluster: &Cluster) -> String {
     format!("{}:{}", cluster.spare_address(200), quorate_harness::cluster::DATA_PORT)
+}
+
+/// How many warnings contain all of these texts. Tests share the log, so one of them must be unique.
+fn warnings_with(texts: &[&str]) -> usize {
+    log::warnings().iter().filter(|line| texts.iter().all(|text| line.contains(text))).count()
 }
 
 /// The hits that a client has left under the default limit.

@@ -1,0 +1,94 @@
+//! The hook, warnings and closing, as far as they depend on how Rust cancels, panics and drops.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
+use parking_lot::Mutex;
+use quorate_client::{Check, Client, Error, Reservation};
+use quorate_harness::cluster::TIMEOUT;
+use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::fake_node::FakeNode;
+use crate::{log, warnings_with};
+
+async fn reserve(client: &Client, node: &mut FakeNode, check: Check) -> Reservation {
+    let hold = json!({ "admitted": true, "limits": [], "hold": { "id": "7", "expiresInSeconds": 60 } });
+    tokio::join!(client.reserve(check), async { node.next().await.respond(StatusCode::OK, &hold) }).0.unwrap()
+}
+
+#[tokio::test]
+async fn hook_sees_a_dropped_check_and_its_panic_changes_nothing() {
+    let mut node = FakeNode::start("leader").await;
+    let seen = Arc::new(Mutex::new(vec![]));
+    let calls = Arc::clone(&seen);
+    let client = node.builder().observe(move |call| {
+        calls.lock().push(format!("{} {} {}", call.operation.name(), call.domain, call.outcome.name()));
+        panic!("a bug in the hook");
+    });
+    let client = client.build().unwrap();
+    let (decision, ()) = tokio::join!(client.check("a"), async { node.next().await.admit() });
+    assert!(decision.unwrap().admitted);
+    tokio::select! {
+        result = client.check(Check::client("a").domain("files")) => panic!("{result:?}"),
+        _request = node.next() => {}
+    }
+    assert_eq!(*seen.lock(), ["check default admitted", "check files cancelled"]);
+}
+
+#[tokio::test]
+async fn closed_client_settles_what_is_dropped_and_drain_waits_for_that() {
+    let mut node = FakeNode::start("leader").await;
+    let client = node.builder().build().unwrap();
+    let reservation = reserve(&client, &mut node, "a".into()).await;
+    client.clone().close();
+    assert!(matches!(client.check("a").await, Err(Error::Closed)));
+    assert!(matches!(client.lock("job").wait(TIMEOUT).await, Err(Error::Closed)));
+    drop(reservation);
+    assert!(!client.drain(Duration::ZERO).await, "the settlement counts before its task has run");
+    let settled = json!({ "charged": 0, "refunded": 1, "overdrawn": 0 });
+    let (is_drained, ()) =
+        tokio::join!(client.drain(TIMEOUT), async { node.next().await.respond(StatusCode::OK, &settled) });
+    assert!(is_drained);
+}
+
+#[tokio::test]
+async fn each_kind_of_failed_settlement_is_logged_once_for_each_client() {
+    log::record();
+    let mut node = FakeNode::start("leader").await;
+    for client in [node.builder().build().unwrap(), node.builder().build().unwrap()] {
+        for status in [StatusCode::BAD_REQUEST, StatusCode::BAD_REQUEST, StatusCode::NOT_FOUND] {
+            let reservation = reserve(&client, &mut node, "a".into()).await;
+            reservation.add_cost("dropped-unit", u64::MAX);
+            drop(reservation);
+            node.next().await.respond(status, &json!({ "error": "too much" }));
+            assert!(client.drain(TIMEOUT).await);
+        }
+    }
+    assert_eq!(warnings_with(&["dropped-unit", "too much"]), 2);
+    assert_eq!(warnings_with(&["dropped-unit", "had already ended"]), 2);
+
+    let client = node.builder().build().unwrap();
+    let reservation = reserve(&client, &mut node, "a".into()).await;
+    reservation.add_cost("cancelled-unit", u64::MAX);
+    let request = tokio::select! {
+        result = reservation.settle() => panic!("{result:?}"),
+        request = node.next() => request,
+    };
+    request.respond(StatusCode::BAD_REQUEST, &json!({}));
+    assert!(client.drain(TIMEOUT).await);
+    assert_eq!(warnings_with(&["cancelled-unit", "stays charged"]), 1, "no caller has got the error");
+}
+
+#[test]
+fn settlement_that_the_end_of_its_runtime_interrupts_is_logged() {
+    log::record();
+    let (server, runtime) = (Runtime::new().unwrap(), Builder::new_current_thread().enable_all().build().unwrap());
+    let mut node = server.block_on(FakeNode::start("leader"));
+    let client = node.builder().build().unwrap();
+    let reservation = runtime.block_on(reserve(&client, &mut node, "a".into()));
+    reservation.add_cost("interrupted-unit", 1);
+    drop((reservation, runtime));
+    assert_eq!(warnings_with(&["interrupted-unit", "Client::drain"]), 1);
+}
