@@ -40,6 +40,7 @@ pub struct Metrics {
     binding_pushes: IntCounterVec,
     pub binding_status_writes: IntCounter,
     gateway_writes: IntCounterVec,
+    dropped_log_lines: IntCounter,
     /// The conditions of all objects, by type and status.
     conditions: Mutex<HashMap<Group, ConditionCounts>>,
 }
@@ -119,6 +120,11 @@ impl Metrics {
                 "quorate_operator_gateway_writes_total",
                 "Writes of the objects that configure Envoy Gateway. `verb` is `create`, `update` or `delete`.",
                 &["kind", "verb"],
+            )?,
+            dropped_log_lines: all.counter(
+                "quorate_operator_log_lines_dropped_total",
+                "Log lines that were dropped, because standard error was not read or could not be written. See \
+                 docs/guides/runbook.md#log-lines-are-dropped.",
             )?,
             conditions: Mutex::default(),
             registered: all,
@@ -208,6 +214,8 @@ impl Metrics {
         for ((kind, condition, status), count) in counts {
             self.objects.with_label_values(&[kind, condition, status]).set(count);
         }
+        // The operator has no audit log. The lock of `conditions` keeps two scrapes from adding the same lines.
+        self.dropped_log_lines.inc_by(quorate_logging::dropped().other.saturating_sub(self.dropped_log_lines.get()));
         let mut text = Vec::new();
         TextEncoder::new().encode(&self.registered.registry.gather(), &mut text)?;
         Ok(text)

@@ -386,6 +386,35 @@ tests:
       exp_annotations:
         summary: the node edge-1 got answers that it did not expect
         runbook_url: docs/guides/runbook.md#a-node-reports-a-bug
+- name: logs stall for ten minutes, and one of them loses audit lines too
+  interval: 1m
+  input_series:
+  - {series: 'quorate_log_lines_dropped_total{pod="edge-0", kind="other"}', values: '0x9 0+100x10 1000x20'}
+  - {series: 'quorate_log_lines_dropped_total{pod="edge-0", kind="audit"}', values: '0x14 1x26'}
+  - {series: 'quorate_log_lines_dropped_total{pod="edge-1", kind="other"}', values: '7x41'}
+  - {series: 'quorate_operator_log_lines_dropped_total{pod="a"}', values: '0x9 0+100x10 1000x20'}
+  alert_rule_test:
+  - {eval_time: 9m, alertname: QuorateLogLinesDropped, exp_alerts: []}
+  - eval_time: 18m
+    alertname: QuorateLogLinesDropped
+    exp_alerts:
+    - exp_labels: {severity: warning, pod: edge-0, kind: other}
+      exp_annotations:
+        summary: the node edge-0 drops log lines
+        runbook_url: docs/guides/runbook.md#log-lines-are-dropped
+    - exp_labels: {severity: warning, pod: edge-0, kind: audit}
+      exp_annotations:
+        summary: the node edge-0 drops lines of its audit log
+        runbook_url: docs/guides/runbook.md#log-lines-are-dropped
+  - eval_time: 18m
+    alertname: QuorateOperatorLogLinesDropped
+    exp_alerts:
+    - exp_labels: {severity: warning, pod: a}
+      exp_annotations:
+        summary: the operator a drops log lines
+        runbook_url: docs/guides/runbook.md#log-lines-are-dropped
+  - {eval_time: 35m, alertname: QuorateLogLinesDropped, exp_alerts: []}
+  - {eval_time: 35m, alertname: QuorateOperatorLogLinesDropped, exp_alerts: []}
 - name: the operator stops, with a cluster and a policy that are not ready
   interval: 1m
   input_series:

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::io;
 use std::process::ExitCode;
 
@@ -148,6 +148,9 @@ const THREADS: usize = 1;
 
 /// Runs the command to completion.
 pub fn run(cli: Cli) -> ExitCode {
+    let _last_lines = quorate_logging::FlushOnDrop;
+    // A command waits for its reader. A node must exit even if nobody reads its log.
+    let print_error = if cli.command.is_some() { output::warn } else { output::warn_in_log };
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)
         .thread_name("consensus")
@@ -155,7 +158,7 @@ pub fn run(cli: Cli) -> ExitCode {
         .build()
     {
         Ok(runtime) => runtime,
-        Err(error) => return fail(Failure::Failed(format!("cannot start: {error}"))),
+        Err(error) => return fail(Failure::Failed(format!("cannot start: {error}")), print_error),
     };
     let result = match cli.command {
         None => runtime.block_on(serve::run(&cli.serve)),
@@ -180,7 +183,7 @@ pub fn run(cli: Cli) -> ExitCode {
     };
     // A pending name resolution or read of standard input would delay the exit.
     runtime.shutdown_background();
-    result.and_then(|()| check_output()).map_or_else(fail, |()| ExitCode::SUCCESS)
+    result.and_then(|()| check_output()).map_or_else(|failure| fail(failure, print_error), |()| ExitCode::SUCCESS)
 }
 
 /// Fails if some of the standard output was not written.
@@ -278,14 +281,14 @@ fn first_lines(items: &[String]) -> String {
     lines.into_iter().map(|line| line + "\n").collect()
 }
 
-fn fail(failure: Failure) -> ExitCode {
+fn fail(failure: Failure, print_error: fn(fmt::Arguments<'_>)) -> ExitCode {
     let (lines, code) = match failure {
         Failure::Invalid(lines) => (lines, 2),
         Failure::Failed(text) | Failure::Refused(text, _) => (vec![text], 1),
         Failure::Exited(code) => (vec![], code),
     };
     for line in lines {
-        eprintln!("ratelimiter: {line}");
+        print_error(format_args!("ratelimiter: {line}\n"));
     }
     ExitCode::from(code)
 }

@@ -102,6 +102,11 @@ pub(super) fn warn(text: fmt::Arguments<'_>) {
     let _ = io::stderr().write_all(escape(&text.to_string(), Form::Lines).as_bytes());
 }
 
+/// Like [`warn`], for the error that ends a node. It follows the lines of the log, and never waits.
+pub(super) fn warn_in_log(text: fmt::Arguments<'_>) {
+    quorate_logging::print_fatal(&escape(&text.to_string(), Form::Lines));
+}
+
 /// Why some of the standard output was not written.
 pub(super) fn failure() -> Option<&'static io::Error> {
     FAILURE.get()

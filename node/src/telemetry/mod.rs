@@ -1,7 +1,7 @@
-//! Logging: sends tracing events to standard error, as text or as JSON.
+//! Logging: sends tracing events to standard error, as text or as JSON. This module has the node's filter;
+//! `quorate_logging` writes the lines, so that no thread of the node waits for the log.
 
-use std::io::{self, IsTerminal as _};
-
+pub use quorate_logging::Format as LogFormat;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 
@@ -12,13 +12,6 @@ pub struct LogSettings {
     /// A filter in the syntax of `tracing_subscriber`'s `EnvFilter`.
     pub filter: String,
     pub format: LogFormat,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogFormat {
-    Text,
-    /// One JSON object per line.
-    Json,
 }
 
 /// Libraries whose warnings add nothing to our own conditions, metrics and log lines.
@@ -50,19 +43,14 @@ fn with_quiet_libraries(filter: &str) -> String {
         .fold(filter.to_owned(), |filter, library| format!("{filter},{library}=error"))
 }
 
-/// Sends this process's log events to standard error from now on.
+/// Sends this process's log events and panics to standard error from now on.
 ///
 /// # Errors
-/// It was called before, or the filter is invalid.
+/// It was called before, the filter is invalid, or no thread can be started.
 pub fn start(settings: &LogSettings) -> Result<(), String> {
     let filter = released_targets::translate(&with_quiet_libraries(&settings.filter));
     let filter = EnvFilter::try_new(filter).map_err(|error| error.to_string())?;
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
-    match settings.format {
-        LogFormat::Text => builder.with_ansi(io::stderr().is_terminal()).try_init(),
-        LogFormat::Json => builder.json().flatten_event(true).try_init(),
-    }
-    .map_err(|error| error.to_string())
+    quorate_logging::start(filter, settings.format).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ mod lease;
 mod logging;
 mod run;
 
+use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use rustix::process::{Resource, Rlimit, setrlimit};
@@ -20,13 +21,18 @@ pub use run::{Connect, connect};
 /// Runs the operator until it stops. The exit code is 0 after a signal to stop, and 1 after an error. For an invalid
 /// setting clap has already exited with 2.
 pub fn run(cli: Cli, connect: Connect) -> ExitCode {
-    match start(cli, connect) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("quorate-operator: {error}");
-            ExitCode::FAILURE
-        }
+    let _last_lines = quorate_logging::FlushOnDrop;
+    let is_command = cli.command.is_some();
+    let Err(error) = start(cli, connect) else { return ExitCode::SUCCESS };
+    let text = format!("quorate-operator: {error}\n");
+    // A command waits for its reader. The operator must exit even if nobody reads its log.
+    if is_command {
+        quorate_logging::flush();
+        let _ = io::stderr().write_all(text.as_bytes());
+    } else {
+        quorate_logging::print_fatal(&text);
     }
+    ExitCode::FAILURE
 }
 
 fn start(mut cli: Cli, connect: Connect) -> Result<(), String> {
