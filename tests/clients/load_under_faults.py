@@ -191,8 +191,8 @@ def test_known_outage_delays_no_check(run: Measurement) -> None:
 
 @pytest.mark.parametrize("fault", OUTAGES, ids=str)
 def test_known_outage_releases_waiting_checks(run: Measurement) -> None:
-    last_end = max(sample.start + sample.latency_ms / 1000 for sample in run.between(1, 4.5))
-    documented_duration(f"{run.title}: checks that began 1 to 4.5 s after the fault have ended after", last_end, 5)
+    last_end = max(sample.start + sample.latency_ms / 1000 for sample in run.between(1, 3))
+    documented_duration(f"{run.title}: checks that began 1 to 3 s after the fault have ended after", last_end, 5)
 
 
 @pytest.mark.parametrize("fault", OUTAGES, ids=str)

@@ -43,6 +43,7 @@ def summarize(exchanges: list[Exchange]) -> Json:
         "calls": len(bodies) - resends,
         "ids": len({body["id"] for body in bodies if body.get("id")}),
         "timeoutMs": milliseconds(own[0].timeout) if own else None,
+        "answeredByLeader": sum(exchange.role == "leader" for exchange in own),
         "followsLeader": all(stays) and any(exchange.role == "leader" for exchange in own),
         "probes": len(probes),
         "answeredProbes": sum(exchange.is_answered for exchange in probes),

@@ -5,8 +5,9 @@ cases:
 - name: new checks avoid a frozen leader until it answers again
   client: {nodes: &all [follower-1, leader, follower-2]}
   steps:
-  - {check: {hits: 0}, repeatUntil: {sent: {at: {leader: 2..1000}}}}
+  - &at_leader {check: {hits: 0}, repeatUntil: {sent: {answeredByLeader: 1..1000}}}
   - sent:
+  - relay: {first: leader}
   - relay: {freeze: leader}
   - {check: {}, as: stuck, background: true}
   - until: {requests: 1}
@@ -16,7 +17,7 @@ cases:
   - sent: {calls: 7, at: {leader: 1}, probes: 0}
   - relay: {thaw: leader}
   - {await: stuck, expect: {admitted: true, remaining: 3}}
-  - {check: {hits: 0}, repeatUntil: {sent: {at: {leader: 2..1000}}}}
+  - *at_leader
 
 - name: a client that fails open gets decisions while one node is frozen
   client: {nodes: *all, onUnavailable: allow, preferLeader: false}
@@ -31,7 +32,7 @@ cases:
 
 - name: a node that outlasts a caller's deadline is avoided until a health check is answered
   except: [python_sync]
-  client: {nodes: [leader, follower-1]}
+  client: {nodes: *all}
   steps:
   - relay: {first: leader}
   - relay: {freeze: leader}
@@ -41,7 +42,7 @@ cases:
   - {check: {}, repeat: 6, expect: {admitted: true}}
   - sent: {at: {leader: 1}}
   - relay: {thaw: leader}
-  - {check: {hits: 0}, repeatUntil: {sent: {at: {leader: 1..1000}}}}
+  - *at_leader
 
 - name: a cancelled check leaves a frozen node without preferring the leader
   except: [python_sync]
