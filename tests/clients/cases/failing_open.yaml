@@ -77,5 +77,8 @@ cases:
   - fault:
   - relay: {code: disk_full}
   - {check: {}, expect: *admitted}
-  - pause: 1000
-  - sent: {probes: 0}
+  # A client may probe while the check waits, but this answer ends its suspicion. Otherwise six more probes would follow.
+  - pause: 500
+  - sent:
+  - pause: 1500
+  - sent: {probes: 0..2}
