@@ -37,8 +37,10 @@ class EitherClient:
     def check(self, name: str, **options: Any) -> Future[Decision]:
         return self.start("check", name, **{"domain": "test", **options})
 
-    def reserve(self, name: str, hits: int = 1) -> AbstractContextManager[Reservation]:
-        block: AbstractContextManager[Reservation] = self._wrap(self.client.reserve(name, hits, domain="test"))
+    def reserve(self, name: str, hits: int = 1, **options: Any) -> AbstractContextManager[Reservation]:
+        block: AbstractContextManager[Reservation] = self._wrap(
+            self.client.reserve(name, hits, domain="test", **options)
+        )
         return block
 
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
+from urllib.parse import urlsplit
 
 from .cluster import HTTP, free_port
 from .waiting import PATIENCE
@@ -25,7 +26,7 @@ class Arrival:
     """A request that waits at the gate."""
 
     def __init__(self, url: str, content: bytes, headers: Message, connection: socket.socket) -> None:
-        self.headers = headers
+        self.path, self.headers = urlsplit(url).path, headers
         self._url, self._content, self._connection = url, content, connection
         self.response: Future[tuple[int, bytes] | None] = Future()
 

@@ -18,6 +18,7 @@ from anyio.from_thread import start_blocking_portal
 
 from quorate import AsyncClient, Client, Decision, RequestRejected, Unavailable
 from quorate._combiner import Combiner
+from quorate._steps import now
 
 from .cluster import Cluster
 from .gate import ADMITTED, Arrival, Gate
@@ -133,23 +134,6 @@ def test_nobody_collects_behind_a_request_that_was_overtaken(
     assert (gate.next().clients, overtaken.done()) == ("a", False)
 
 
-def test_checks_that_wait_at_a_node_leave_turns_for_others(
-    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("quorate._queues.TURNS_MAX", 2)
-    monkeypatch.setattr("quorate._combiner.STALLED_MAX", 1)
-    monkeypatch.setattr("quorate._combiner.STALLED_SECONDS", 0)
-    callers.in_flight()
-    callers.check("closed")
-    request = gate.next()
-    assert request.clients == ["closed"], "a node hands back only from the combined form"
-    request.answer(200, {"responses": [{"resend": True}]})
-    assert gate.next().clients == "closed"
-    check = callers.check("open")
-    gate.next().answer(200, {"responses": [{"status": 200, "body": ADMITTED}]})
-    assert check.result()
-
-
 def test_shared_request_carries_the_context_of_no_caller(tasks: Callers, monkeypatch: pytest.MonkeyPatch) -> None:
     trace, seen = contextvars.ContextVar("trace", default="nobody"), []
     check = tasks.client.check
@@ -212,7 +196,20 @@ def test_combining_continues_after_a_rejection(
     callers.combined("c", "d")
 
 
-def test_check_whose_time_ends_while_it_is_collected_is_never_sent(callers: Callers, gate: Gate) -> None:
+def test_check_that_a_pause_kept_from_being_sent_gets_its_time_again(
+    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    callers.in_flight()
+    monkeypatch.setattr("quorate._steps.now", lambda: now() + 2 * TIMEOUT)
+    callers.client._timeout = 0.5
+    callers.check("paused")
+    assert gate.next().clients == "paused"
+
+
+def test_check_whose_time_ends_while_it_is_collected_is_never_sent(
+    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._steps.LATE_SECONDS", PATIENCE)
     _, lone = callers.in_flight()
     callers.collect("a")
     callers.client._timeout = 0.5

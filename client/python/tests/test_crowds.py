@@ -18,7 +18,7 @@ from quorate import AsyncClient, Client, Decision, Denied, NotAcquired, Settled
 from .cluster import HTTP, Cluster, free_port
 from .either_client import Connect
 from .fake_node import FakeNode
-from .gate import ADMITTED, Gate
+from .gate import ADMITTED, DENIED, Gate
 from .waiting import PATIENCE, eventually, until
 
 
@@ -85,6 +85,7 @@ def test_crowd_outlasts_the_timeout_while_nodes_answer(monkeypatch: pytest.Monke
 @pytest.mark.usefixtures("two_turns")
 def test_crowd_without_answers_gives_up_and_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorate._queues.WAITING_MAX", 5)
+    monkeypatch.setattr("quorate._step_loop.LATE_SECONDS", PATIENCE)
 
     async def main(url: str) -> list[str]:
         async with AsyncClient(url, timeout=1) as client:
@@ -96,6 +97,29 @@ def test_crowd_without_answers_gives_up_and_has_a_bound(monkeypatch: pytest.Monk
     assert all(f"127.0.0.1:{port}/v1/check" in error for error in errors[:2])
     assert all("no node has answered the calls before it" in error for error in errors[2:7])
     assert all("5 calls of this client wait already" in error for error in errors[7:])
+
+
+def test_blocked_loop_does_not_use_up_the_patience_of_a_queue(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate._queues.TURNS_MAX", 1)
+    clock = SimpleNamespace(monotonic=lambda: 0.0)
+    monkeypatch.setattr("quorate._queues.time", clock)
+    monkeypatch.setattr("quorate._step_loop.time", clock)
+
+    async def main(gate: Gate) -> list[Decision]:
+        async with AsyncClient(gate.url, timeout=PATIENCE, on_unavailable="allow") as client:
+            checks = asyncio.gather(client.check("sent"), client.check("queued"))
+            await asyncio.sleep(0)
+            clock.monotonic = lambda: 10 * PATIENCE
+            first = await asyncio.to_thread(gate.next)
+            (queue,) = (await client._loops.transport())._queues._queues.values()
+            await until(lambda: queue.moved_at > 0 or not queue.waiting)
+            assert queue.waiting
+            first.answer(429, DENIED)
+            (await asyncio.to_thread(gate.next)).answer(429, DENIED)
+            return list(await checks)
+
+    with Gate("") as gate:
+        assert not any(asyncio.run(main(gate)))
 
 
 @pytest.mark.usefixtures("two_turns")
@@ -183,16 +207,16 @@ def test_blocks_cancelled_in_the_queue_send_nothing(
 
     async def main() -> None:
         async with AsyncClient(cluster.urls, timeout=10) as client:
-            checks = [asyncio.create_task(client.check(name, domain="test")) for _ in range(2)]
+            reports = [asyncio.create_task(client.report(name, hits=1, domain="test")) for _ in range(2)]
             queued = [asyncio.create_task(enter(block)) for block in (client.lock(name), client.reserve(name))]
             await asyncio.sleep(0)
             for task in queued:
                 task.cancel()
-            await asyncio.wait([*checks, *queued])
+            await asyncio.wait([*reports, *queued])
 
     with caplog.at_level("INFO", logger="httpx"):
         asyncio.run(main())
-    assert re.findall(r"/v1/\w+", caplog.text) == ["/v1/check"] * 2
+    assert re.findall(r"/v1/\w+", caplog.text) == ["/v1/report"] * 2
 
 
 @pytest.mark.usefixtures("two_turns")

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import multiprocessing
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 
-from quorate import AsyncClient, Client, RequestRejected, Unavailable, _outage
+from quorate import AsyncClient, Client, Denied, RequestRejected, Unavailable, _outage
 from quorate._outage import Outage
 
 from .either_client import Connect, EitherClient
@@ -188,3 +191,111 @@ def test_child_of_a_fork_asks_the_nodes_itself(connect: Connect, gate: Gate) -> 
     gate.next().answer(429, DENIED)
     child.join()
     assert child.exitcode == 0
+
+
+def test_waiting_reservation_is_released_and_a_late_grant_is_refunded(connect: Connect, gate: Gate) -> None:
+    caller = connect(gate.url, on_unavailable="allow")
+
+    def work() -> bool:
+        with caller.reserve("a", 5, costs={"tokens": 4000}, wait=60) as budget:
+            return budget.decision.is_unavailable
+
+    with ThreadPoolExecutor(1) as pool:
+        reservation, request = pool.submit(work), gate.next()
+        fail(caller, gate)
+        assert reservation.result(PATIENCE / 2)
+    request.answer(200, {**ADMITTED, "hold": {"id": "late", "expiresInSeconds": 60}})
+    refund = gate.next()
+    assert (refund.path, refund.body) == ("/v1/holds/late/settle", {"hits": 0, "costs": {"tokens": 0}})
+    refund.answer(200, {})
+
+
+def test_released_call_makes_no_attempt_after_the_outage(
+    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    caller = connect(gate.url, on_unavailable="allow")
+    # The outage is known for one moment, while the reservation's request is in flight.
+    moments: list[float] = []
+    monkeypatch.setattr(outage_of(caller.client), "seconds_until_known", lambda: moments.pop() if moments else 0.01)
+
+    def work() -> bool:
+        with caller.reserve("a", wait=60) as budget:
+            return budget.decision.is_unavailable
+
+    with ThreadPoolExecutor(1) as pool:
+        reservation, _ = pool.submit(work), gate.next()
+        moments.append(0)
+        assert reservation.result(PATIENCE / 2)
+    assert len(gate.arrivals) == 1
+
+
+def test_only_call_of_a_worker_finds_the_outage_while_it_waits(
+    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_outage, "WATCH_SECONDS", PATIENCE)
+    caller = connect(gate.url, on_unavailable="allow", timeout=2 * PATIENCE)
+    caller.check("a")
+    request = gate.next()
+    monkeypatch.setattr("quorate._nodes.OVERDUE_SECONDS", 0)
+    eventually(lambda: is_known(caller.client))
+    request.answer(429, DENIED)
+
+
+def test_timer_ends_after_a_call_without_trouble(connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_outage, "WATCH_SECONDS", 0)
+    caller = connect(gate.url, on_unavailable="allow")
+    check = caller.check("a")
+    gate.next().answer(200, ADMITTED)
+    assert check.result()
+    eventually(lambda: not outage_of(caller.client)._has_timer)
+    assert gate.probes.empty()
+
+
+def test_flood_that_fills_the_queue_does_not_fail_open(
+    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._queues.WAITING_MAX", 0)
+    caller = connect(gate.url, on_unavailable="allow")
+    decision = caller.check("a").result()
+    assert (decision.admitted, decision.is_unavailable, "wait already" in decision.error) == (False, True, True)
+    with pytest.raises(Denied, match="wait already"), caller.reserve("a", wait=1):
+        pass
+
+
+def test_denial_that_a_paused_process_reads_late_is_a_denial(
+    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    check, request = connect(gate.url, on_unavailable="allow").check("a"), gate.next()
+    monkeypatch.setattr("quorate._http.time", SimpleNamespace(monotonic=lambda: math.inf))
+    request.answer(429, DENIED)
+    assert (check.result().admitted, check.result().is_unavailable) == (False, False)
+
+
+@pytest.mark.parametrize("combine", [True, False])
+def test_checks_that_fail_closed_leave_the_turns_to_those_that_fail_open(
+    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch, combine: bool
+) -> None:
+    monkeypatch.setattr("quorate._queues.TURNS_MAX", 1)
+    caller = connect(gate.url, combine=combine)
+    fail(caller, gate)
+    closed, waiting = caller.check("closed"), gate.next()
+    check, request = caller.check("open", domain="other"), gate.next()
+    assert (request.clients, waiting.is_abandoned) == ("open", False)
+    request.answer(200, FAILED_OPEN)
+    assert check.result()
+    waiting.answer(429, DENIED)
+    assert not closed.result()
+    assert not caller.client._slow_checks._kinds
+
+
+def test_reports_that_wait_at_a_node_leave_the_turns_of_checks(
+    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._queues.TURNS_MAX", 1)
+    caller = connect(gate.url)
+    report, waiting = caller.start("report", "a", hits=1), gate.next()
+    check, request = caller.check("b"), gate.next()
+    assert (request.clients, waiting.is_abandoned) == ("b", False)
+    request.answer(200, FAILED_OPEN)
+    waiting.answer(200, ADMITTED)
+    assert (check.result().admitted, report.result().admitted) == (True, True)

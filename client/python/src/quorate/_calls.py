@@ -113,7 +113,7 @@ class Call:
         elif is_still_deciding(event):
             self._outage.end()
         elif self._fails_open and not is_answer(event):
-            self._outage.suspect(self._domain)
+            self._outage.suspect()
 
     def end(self, result: T) -> T:
         """Reports the result, and returns it."""

@@ -10,10 +10,11 @@ from typing import Any, Literal
 from ._counts import check_unit, check_used, whole
 from ._mistakes import warn_of_unrecorded_report, warn_of_unused_amounts
 from ._nodes import Nodes
+from ._slow_checks import SlowChecks
 from ._steps import Request, Steps, call, duration, insist, turn
 from ._warnings import Warnings
 from .answers import Decision, read_decision, read_report
-from .errors import Unavailable
+from .errors import Overloaded, Unavailable
 
 Descriptors = str | Mapping[str, str] | Sequence[Mapping[str, str]]
 """What a request is counted by: a client id, or keys with values, or several of these."""
@@ -28,7 +29,7 @@ def decide_alone(error: Unavailable, choice: OnUnavailable, hits: int) -> Decisi
     """Returns the decision that the caller has chosen for the case that no node decides, or raises the error."""
     if check_choice(choice) == "raise":
         raise error
-    admitted = choice == "allow"
+    admitted = choice == "allow" and not isinstance(error, Overloaded)
     granted = hits if admitted else 0
     return Decision(admitted, granted=granted, is_unavailable=True, error=str(error), error_code=error.code)
 
@@ -84,7 +85,7 @@ def check_body(
 
 
 def check(
-    nodes: Nodes, warnings: Warnings, body: dict[str, Any], choice: OnUnavailable, timeout: float
+    nodes: Nodes, warnings: Warnings, slow: SlowChecks, body: dict[str, Any], choice: OnUnavailable, timeout: float
 ) -> Steps[Decision]:
     """Counts a request. Without an id it is sent again only if it surely did not arrive."""
     check_choice(choice)
@@ -92,11 +93,17 @@ def check(
     only_reads = hits == 0 and not any(body.get("costs", {}).values())
     request = Request("POST", "/v1/check", body, is_repeatable="id" in body or only_reads, is_check=True)
     try:
-        left = yield from turn("ask", timeout)
+        left = yield from turn("check", timeout)
+        # The client may have learned this while the check was waiting for its turn.
+        if body in slow:
+            left = yield from turn("slow", left)
         reply = yield from call(nodes, request, left)
         decision, _ = read_decision(reply, hits)
     except Unavailable as error:
+        if error.may_have_happened:
+            slow.add(body)
         return decide_alone(error, choice, hits)
+    slow.discard(body)
     warn_of_unused_amounts(warnings, decision, hits)
     return decision
 

@@ -25,9 +25,6 @@ COLLECT_SECONDS_MAX = 0.005
 """How long a batch waits for a request in flight, so that a stalled one delays nobody."""
 STALLED_SECONDS = 0.1
 """A request is stalled after this time, or when a later one has ended. No batch waits for it then."""
-STALLED_MAX = 4
-"""With this many stalled requests, even a single check gets the combined form. A node without a quorum then hands it
-back if it fails closed, so such checks cannot take all turns while they wait."""
 BATCH_BYTES_MAX = 256 << 10
 """The size of a batch's checks. Each check has a turn, so `TURNS_MAX` bounds their number."""
 IN_FLIGHT_MAX = 100
@@ -99,7 +96,7 @@ class Combiner:
                 return
             now = time.monotonic()
             is_lone = not any(other == node and now < until for other, until in self._in_flight.values())
-            if is_lone and self._may_send_singly(now, check):
+            if is_lone:
                 self._in_flight[check] = node, now + STALLED_SECONDS
                 return
             batch = self._collecting.get(node)
@@ -110,11 +107,6 @@ class Combiner:
                 check.batch = batch
                 batch.bytes += size
                 batch.waiting.append(check)
-                if is_lone:
-                    self._close(batch)
-
-    def _may_send_singly(self, now: float, request: Check | Batch) -> bool:
-        return sum(other is not request and at <= now for other, (_, at) in self._in_flight.items()) < STALLED_MAX
 
     def _leave(self, check: Check) -> None:
         """Ends a caller's attempt. If its check is not sent yet, it never will be."""
@@ -167,7 +159,7 @@ class Combiner:
             if not checks:
                 return
             batch.is_sent = True
-            is_single = len(checks) == 1 and self._may_send_singly(now, batch)
+            is_single = len(checks) == 1
             unanswered = Failure(
                 f"{checks[0].step.url}: no answer arrived in time", may_have_arrived=True, is_timeout=True
             )

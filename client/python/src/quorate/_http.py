@@ -79,10 +79,12 @@ class Exchange:
 
     def add(self, part: bytes) -> None:
         """Raises an error if the answer is too long or too slow."""
+        # A first part that is read late may have arrived in time, while this process was paused.
+        is_late = bool(self._content) and time.monotonic() > self._deadline
         self._content += part
         if len(self._content) > REPLY_BYTES_MAX:
             raise httpx.RemoteProtocolError(f"the answer is longer than {REPLY_BYTES_MAX} bytes")
-        if time.monotonic() > self._deadline:
+        if is_late:
             raise httpx.ReadTimeout(f"the answer took longer than {self._step.timeout:.1f} s")
 
     def reply(self, response: httpx.Response) -> Reply:

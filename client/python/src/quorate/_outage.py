@@ -9,6 +9,7 @@ from __future__ import annotations
 import threading
 import time
 import uuid
+from contextlib import suppress
 from functools import partial
 
 from ._http import Options
@@ -26,6 +27,9 @@ PROBE_EVERY = 0.25
 PROBES_MAX = 16
 LATE_MAX = 2.0
 """If the next probe is later than this, the process was paused, and the time without a decision proves nothing."""
+WATCH_SECONDS = 1.0
+"""How long after a call began the timer watches for an overdue node. A worker that serves one request at a time has no
+other call that would find it."""
 IDLE_MAX = 60.0
 """Seconds without a call after which the suspicion is forgotten."""
 RESOLVE_EVERY = 1.0
@@ -52,8 +56,8 @@ def is_answer(event: Event) -> bool:
 class Outage:
     """What one process knows about an outage. Threads may share it.
 
-    Its timer thread ends with the suspicion. Callers compute from the clock when the outage is known, so no thread has
-    to wake them in their event loops.
+    Its timer thread ends when there is neither a suspicion nor a recent call. Callers compute from the clock when the
+    outage is known, so no thread has to wake them in their event loops.
     """
 
     def __init__(self, options: Options, timeout: float) -> None:
@@ -68,6 +72,8 @@ class Outage:
         self._has_warned = False
         self._is_closed = False
         self._called_at = time.monotonic()
+        self._called_in = "default"
+        """The domain of the latest call."""
         self._domain: str | None = None
         """A domain for which the token is valid, if one is known."""
         self._probe_id = uuid.uuid4().hex
@@ -76,9 +82,11 @@ class Outage:
 
     def note_call(self, domain: str) -> None:
         """Notes that a call which fails open begins."""
-        self._called_at = time.monotonic()
+        self._called_at, self._called_in = time.monotonic(), domain
         if self._since is None and self._options.nodes.overdue():
-            self.suspect(domain)
+            self.suspect()
+        elif not self._has_timer:
+            self._start_timer()
 
     def note_decision(self, domain: str) -> None:
         """Notes that a node has decided a call."""
@@ -86,19 +94,16 @@ class Outage:
         if self._since is not None:
             self.end()
 
-    def suspect(self, domain: str) -> None:
+    def suspect(self) -> None:
         """Begins a suspicion, unless there is one."""
         with self._mutex:
             if self._since is not None or self._is_closed:
                 return
             self._start_from_zero()
+            self._start_timer()
             if not self._has_timer:
-                try:
-                    start_thread("quorate-outage", partial(self._probe_in_turn, domain))
-                    self._has_timer = True
-                except RuntimeError:
-                    # Without probes, nothing would end the outage.
-                    self._since = None
+                # Without probes, nothing would end the outage.
+                self._since = None
 
     def end(self) -> None:
         """Notes that the nodes work."""
@@ -132,6 +137,12 @@ class Outage:
             log.warning(text, self._known_after)
         return 0.0
 
+    def _start_timer(self) -> None:
+        with self._mutex, suppress(RuntimeError):
+            if not (self._has_timer or self._is_closed):
+                start_thread("quorate-outage", self._probe_in_turn)
+                self._has_timer = True
+
     def _start_from_zero(self) -> None:
         now = time.monotonic()
         self._since, self._probe_at = now, now + PROBE_EVERY
@@ -142,14 +153,15 @@ class Outage:
             was_known, self._has_warned, self._since = self._has_warned, False, None
         return was_known
 
-    def _probe_in_turn(self, domain: str) -> None:
+    def _probe_in_turn(self) -> None:
         nodes = self._options.nodes
         while self._wait_for_next_probe():
             nodes.resolve_if_older_than(RESOLVE_EVERY)
             if self._probes.acquire(blocking=False):
                 self._turn += 1
+                domain = self._domain or self._called_in
                 try:
-                    start_thread("quorate-probe", partial(self._probe, nodes.at(self._turn), self._domain or domain))
+                    start_thread("quorate-probe", partial(self._probe, nodes.at(self._turn), domain))
                 except RuntimeError:
                     self._probes.release()
                     self._forget()
@@ -157,9 +169,13 @@ class Outage:
     def _wait_for_next_probe(self) -> bool:
         """Returns false if the timer ends."""
         while True:
-            time.sleep(max(self._probe_at - time.monotonic(), 0.0))
+            time.sleep(PROBE_EVERY if self._since is None else max(self._probe_at - time.monotonic(), 0.0))
             with self._mutex:
                 now = time.monotonic()
+                if self._since is None and not self._is_closed and now - self._called_at <= WATCH_SECONDS:
+                    if self._options.nodes.overdue():
+                        self._start_from_zero()
+                    continue
                 if self._since is None or now - self._called_at > IDLE_MAX:
                     self._forget()
                     self._has_timer = False

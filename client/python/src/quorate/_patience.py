@@ -4,24 +4,39 @@ from __future__ import annotations
 
 import contextvars
 import math
+import threading
 import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
 from ._io import Io, Signal
 from ._outage import Outage
 from ._queues import Places
-from ._steps import Failure, Reply, Send
+from ._steps import Failure, Reply, Send, Steps
+from .errors import ClientClosed
 
 
 class Patience:
     """Waits and sends for one call."""
 
-    def __init__(self, io: Io, released_by: Outage | None) -> None:
+    def __init__(self, io: Io, released_by: Outage | None, take: Callable[[Steps[None]], Awaitable[None]]) -> None:
         self.io = io
         self._outage = released_by
+        self._take = take
+        """Takes steps that do not belong to the call."""
+        self._is_released = False
 
     def is_over(self) -> bool:
         """Whether the call must not wait any more."""
-        return self._outage is not None and self._outage.seconds_until_known() == 0
+        return self._seconds_left() == 0
+
+    def _seconds_left(self) -> float:
+        # A release is final. Another attempt could get the very reservation that `Send.undo` gives back.
+        if self._is_released:
+            return 0.0
+        left = math.inf if self._outage is None else self._outage.seconds_until_known()
+        self._is_released = left == 0
+        return left
 
     async def wait(self, signal: Signal, seconds: float) -> None:
         """As `Signal.wait`."""
@@ -29,20 +44,22 @@ class Patience:
             await signal.wait(seconds)
             return
         deadline = time.monotonic() + seconds
-        while (
-            not signal.is_set() and (left := min(deadline - time.monotonic(), self._outage.seconds_until_known())) > 0
-        ):
+        while not signal.is_set() and (left := min(deadline - time.monotonic(), self._seconds_left())) > 0:
             await signal.wait(left)
 
     async def send(self, step: Send, places: Places) -> Reply | Failure:
         """As `Io.send`.
 
-        Nothing can release a thread that reads from a socket, so another thread does that while an outage looms. At
-        other times it would slow down each check.
+        Nothing can release a thread that reads from a socket, so another thread does that while an outage looms, and
+        for a request that may wait at the node. For the others it would slow down each check, and their timeout ends
+        soon after an outage is known.
         """
-        if self._outage is None or not self._outage.is_looming():
+        if self._outage is None or not (step.is_waiting or self._outage.is_looming()):
             return await self.io.send(step, places)
-        outcome: Reply | Failure | Exception = Failure(f"{step.url}: no answer arrived", may_have_arrived=True)
+        unanswered = Failure(f"{step.url}: no answer arrived", may_have_arrived=True)
+        outcome: Reply | Failure | Exception = unanswered
+        # The request takes it when it ends, and the caller when it stops waiting. Only the first one succeeds.
+        first = threading.Lock()
 
         async def send() -> None:
             nonlocal outcome
@@ -50,6 +67,9 @@ class Patience:
                 outcome = await self.io.send(step, places)
             except Exception as error:
                 outcome = error
+            if not first.acquire(blocking=False) and step.undo and isinstance(outcome, Reply):
+                with suppress(ClientClosed):
+                    await self._take(step.undo(outcome))
 
         ended = self.io.signal()
         try:
@@ -59,7 +79,12 @@ class Patience:
         try:
             await self.wait(ended, math.inf)
         finally:
-            cancel()
+            has_left = first.acquire(blocking=False)
+            # A node that recovers may still grant the request, and only its reply says what to give back.
+            if not (self._is_released and step.undo):
+                cancel()
+        if has_left:
+            return unanswered
         if isinstance(outcome, Exception):
             raise outcome
         return outcome

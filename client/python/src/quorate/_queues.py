@@ -66,7 +66,7 @@ class Ticket:
         """Returns how the wait has ended; None if its patience did."""
         if self.queue is None:
             reason = f"{WAITING_MAX} calls of this client wait already; make fewer at the same time"
-            return Failure(reason, may_have_arrived=False)
+            return Failure(reason, may_have_arrived=False, is_overload=True)
         return Served(self._stalled(self.queue)) if self in self.queue.served else None
 
     def note_progress(self) -> None:

@@ -11,7 +11,7 @@ from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whol
 from ._holding import TTL_MIN, Holding
 from ._mistakes import warn_of_uncounted_units, warn_of_unused_amounts, warn_of_unused_costs, warn_of_unused_hits
 from ._nodes import Nodes
-from ._steps import Pause, Purpose, Request, Steps, call, duration, insist, line_up, turn
+from ._steps import Pause, Purpose, Reply, Request, Steps, call, duration, insist, line_up, turn
 from ._warnings import Warnings, log
 from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled
 from .errors import Denied, QuorateError, RequestRejected, Unavailable
@@ -126,7 +126,7 @@ class Reservation(Holding):
                 raise ValueError(f"unit: {unit!r} cannot be settled; count at most {UNITS_MAX} units in one block")
 
     def _begin(self) -> Steps[Decision]:
-        request = Request("POST", "/v1/holds", self._body)
+        request = Request("POST", "/v1/holds", self._body, undo=self._undo)
         try:
             wait = yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", self._wait)
             decision = yield from self._reserve(request, "ask", self._timeout, wait)
@@ -203,6 +203,18 @@ class Reservation(Holding):
             self._warnings.warn(text, self.granted, error)
         except Unavailable as error:
             self._warnings.warn("a reservation of %d hits was not settled and stays charged: %s", self.granted, error)
+
+    def _undo(self, reply: Reply) -> Steps[None]:
+        """Refunds a reservation that a node granted after the caller had stopped waiting for it."""
+        try:
+            path = f"/v1/holds/{read(reply, 200)['hold']['id']}/settle"
+        except (KeyError, QuorateError, TypeError):
+            return
+        costs = {"costs": dict.fromkeys(self._reserved_units, 0)} if self._reserved_units else {}
+        try:
+            read((yield from insist(self._nodes, Request("POST", path, {"hits": 0, **costs}), self._timeout)), 200)
+        except (RequestRejected, Unavailable) as error:
+            self._warnings.warn("a reservation that was granted too late was not refunded and stays charged: %s", error)
 
     def _abandon(self) -> Steps[None]:
         if not self._was_sent:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
@@ -12,7 +13,7 @@ from ._io import Io
 from ._nodes import OVERDUE_SECONDS
 from ._patience import Patience
 from ._queues import Places, Queues
-from ._steps import Event, Failure, Line, Pause, Send, Steps, Turn
+from ._steps import LATE_SECONDS, Event, Failure, Line, Pause, Send, Steps, Turn
 
 T = TypeVar("T")
 
@@ -31,7 +32,11 @@ async def take_steps(
 
     It must await nothing but its arguments, because `SyncTransport` runs it without an event loop.
     """
-    places, patience = Places(queues), Patience(io, call.released_by if call else None)
+
+    def take_other_steps(others: Steps[None]) -> Awaitable[None]:
+        return take_steps(others, None, queues, combiner, io, pause)
+
+    places, patience = Places(queues), Patience(io, call.released_by if call else None, take_other_steps)
     event: Event = None
     try:
         while True:
@@ -78,8 +83,12 @@ async def _queue(step: Turn | Line, queues: Queues, places: Places, patience: Pa
     seconds_max = OVERDUE_SECONDS
     while seconds := ticket.sleep():
         queues.pass_stuck_calls(ticket)
-        await patience.wait(woken, min(seconds, seconds_max))
-        seconds_max = math.inf
+        seconds, seconds_max = min(seconds, seconds_max), math.inf
+        wake_at = time.monotonic() + seconds
+        await patience.wait(woken, seconds)
+        if time.monotonic() - wake_at > LATE_SECONDS:
+            # The nodes are not to blame that the queue stood still, so its calls must not give up and fail open.
+            places.note_progress()
         if patience.is_over():
             return RELEASED
     return ticket.outcome()

@@ -10,17 +10,19 @@ import json
 import re
 import sys
 import time
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeVar
 
 from ._nodes import ATTEMPTS_MIN, Node, Nodes
-from .errors import Unavailable, Unencodable
+from .errors import Overloaded, Unavailable, Unencodable
 
 T = TypeVar("T")
 
 RETRY_PAUSE = 0.2
 """Seconds between two rounds through all nodes."""
+LATE_SECONDS = 0.5
+"""A call that wakes this much too late shows that the process was paused, or that its event loop was blocked."""
 NO_ANSWER = frozenset({408, 500, 502, 503, 504})
 """Statuses after which another node may still answer."""
 ROLE = "quorate-role"
@@ -61,6 +63,8 @@ class Request:
     """Whether it has the same effect when it arrives twice."""
     is_check: bool = False
     """Whether it may be combined with other checks."""
+    undo: Callable[[Reply], Steps[None]] | None = None
+    """Gives back what a reply grants, if it arrives after the caller has stopped waiting."""
     content: bytes = field(init=False)
 
     def __post_init__(self) -> None:
@@ -94,6 +98,8 @@ class Send:
     is_alone: bool = False
     """Whether this check needs a request of its own."""
     headers: tuple[tuple[str, str], ...] = ()
+    undo: Callable[[Reply], Steps[None]] | None = None
+    """As `Request.undo`."""
     at: float = field(default_factory=now)
 
     @property
@@ -110,9 +116,10 @@ class Pause:
     seconds: float
 
 
-Purpose = Literal["ask", "resend", "renew", "end"]
-"""Each has its own queue, so that a crowd of checks delays no renewal and no release. Nodes without a quorum hand back
-the checks that fail closed, and `resend` keeps those from delaying the others."""
+Purpose = Literal["check", "slow", "ask", "renew", "end"]
+"""Each has its own queue, so that a crowd of checks delays no renewal and no release. Nodes without a quorum keep
+reports, reservations and the checks that fail closed waiting. `ask` and `slow` keep those from delaying the checks that
+fail open."""
 
 
 @dataclass(frozen=True)
@@ -188,6 +195,8 @@ class Failure:
     code: str | None = None
     """Of the error that the node responded with."""
     is_timeout: bool = False
+    is_overload: bool = False
+    """A queue of this client was full."""
 
 
 UNCERTAIN_CODES = frozenset({"deadline_exceeded", "outcome_unknown", "internal"})
@@ -227,7 +236,7 @@ def turn(purpose: Purpose, timeout: float) -> Steps[float]:
     if isinstance(event, Served):
         return max(timeout - event.stalled, least)
     reason = f"no node has answered the calls before it for {timeout - least:.1f} s; check the URLs and the nodes"
-    raise _not_sent(event.reason if isinstance(event, Failure) else reason)
+    raise _not_sent(event if isinstance(event, Failure) else Failure(reason, may_have_arrived=False))
 
 
 def line_up(thing: str, wait: float) -> Steps[float]:
@@ -240,12 +249,13 @@ def line_up(thing: str, wait: float) -> Steps[float]:
     give_up = time.monotonic() + wait
     event = yield Line(thing, wait)
     if isinstance(event, Failure):
-        raise _not_sent(event.reason)
+        raise _not_sent(event)
     return max(give_up - time.monotonic(), 0.0)
 
 
-def _not_sent(reason: str) -> Unavailable:
-    return Unavailable(f"the request was not sent: {reason}", may_have_happened=False)
+def _not_sent(failure: Failure) -> Unavailable:
+    kind = Overloaded if failure.is_overload else Unavailable
+    return kind(f"the request was not sent: {failure.reason}", may_have_happened=False)
 
 
 def encode(body: Mapping[str, Any] | None) -> bytes:
@@ -273,7 +283,16 @@ def attempt(
     """
     url = node.url + request.path
     send = Send(
-        node, url, request.method, request.content, connect_timeout, timeout, is_waiting, request.is_check, is_alone
+        node,
+        url,
+        request.method,
+        request.content,
+        connect_timeout,
+        timeout,
+        is_waiting,
+        request.is_check,
+        is_alone,
+        undo=request.undo,
     )
     event = yield send
     if event is None:
@@ -295,9 +314,12 @@ def attempt(
 def _resend(send: Send) -> Steps[Event]:
     """Sends a check alone that no combined request has charged."""
     left = send.at + send.timeout - now()
-    if left <= 0:
+    if left < -LATE_SECONDS:
+        # No node has had a chance to decide, so the check must not fail open yet.
+        left = send.timeout
+    elif left <= 0:
         return Failure(f"{send.url}: timed out before the check was sent", may_have_arrived=False, is_timeout=True)
-    left = yield from turn("resend", left)
+    left = yield from turn("slow", left)
     return (yield replace(send, connect_timeout=min(send.connect_timeout, left), timeout=left, is_alone=True, at=now()))
 
 

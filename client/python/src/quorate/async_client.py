@@ -26,6 +26,7 @@ from ._loops import Loops
 from ._nodes import Nodes
 from ._period_lists import AsyncPeriods, Page
 from ._reservation import Reservation
+from ._slow_checks import SlowChecks
 from ._steps import Steps
 from ._warnings import Warnings
 from .accounts import Account, Adjusted, EventBatch
@@ -58,6 +59,7 @@ class AsyncClient:
     ) -> None:
         self._nodes = Nodes(urls, prefer_leader)
         self._warnings = Warnings()
+        self._slow_checks = SlowChecks()
         self._timeout = check_seconds("timeout", timeout)
         self._accounts = AccountCalls(self._nodes, self._timeout)
         trust = Trust(self._nodes.use_tls, verify, ca, self._warnings)
@@ -83,7 +85,7 @@ class AsyncClient:
             id = new_id()
         body = check_body(descriptors, hits, domain, partial, id, limit, costs)
         choice = self._calls.choice if on_unavailable is None else on_unavailable
-        steps = check(self._nodes, self._warnings, body, choice, self._timeout)
+        steps = check(self._nodes, self._warnings, self._slow_checks, body, choice, self._timeout)
         return await self._run(steps, Call(self._calls, "check", domain, choice))
 
     def reserve(

@@ -39,6 +39,10 @@ class ClientClosed(QuorateError, RuntimeError):
     """The client was closed during the call, or shut down before it. `on_unavailable` does not apply."""
 
 
+class Overloaded(Unavailable):
+    """Too many calls of this client wait already. It never fails open, or a flood of requests would lift the limit."""
+
+
 class RequestRejected(QuorateError):
     """A node rejected the request, and so would every other node."""
 
