@@ -54,7 +54,10 @@ func (a *answer) decode() error {
 	return json.Unmarshal(a.raw, &a.Body)
 }
 
-func (a *answer) isServerError() bool { return a.Status >= http.StatusInternalServerError }
+// isServerError reports whether another attempt may fare better. With status 507, every node would refuse it.
+func (a *answer) isServerError() bool {
+	return a.Status >= http.StatusInternalServerError && a.Status != http.StatusInsufficientStorage
+}
 
 // isRefusal reports whether the status is neither that of a decision nor a server error.
 func (a *answer) isRefusal() bool {

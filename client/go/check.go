@@ -31,7 +31,7 @@ func (c *Client) check(ctx context.Context, request *Request) (Decision, error) 
 	}
 	answer, err := c.decide(ctx, call{
 		operation: OperationCheck, domain: request.domain(),
-		path: checkPath, body: body, repeatable: request.isRepeatable(),
+		path: checkPath, body: body, repeatable: request.isRepeatable(), lane: checkLane,
 	})
 	if err != nil {
 		return Decision{}, err

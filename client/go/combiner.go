@@ -11,7 +11,7 @@ import (
 const (
 	batchDelayMax = 5 * time.Millisecond   // so that a slow request does not hold up other checks
 	stalledAfter  = 100 * time.Millisecond // such a request is no reason to collect checks
-	stalledMax    = 64                     // on the main lane; further requests leave it
+	stalledMax    = 64                     // on checkLane; further requests leave it
 	oldNodeFor    = 30 * time.Second       // how long a node that cannot combine gets single checks
 )
 
@@ -62,7 +62,7 @@ func (c *combiner) start(now time.Time) lane {
 	if len(c.inFlight) > stalledMax && now.Sub(c.inFlight[stalledMax-1]) >= stalledAfter {
 		return slowLane
 	}
-	return mainLane
+	return checkLane
 }
 
 // finish ends the request that began at start, and sends what was collected meanwhile.

@@ -25,7 +25,7 @@ func startCombining(t *testing.T, connections int) *combining {
 	c := &combining{T: t, fake: startFakeNode(t)}
 	c.client = newClient(t, Config{}, c.fake.url)
 	c.node = c.client.nodes.all[0]
-	c.node.pools.Load().lanes[mainLane].MaxConnsPerHost = connections
+	c.node.pools.Load().lanes[checkLane].MaxConnsPerHost = connections
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
 	c.loneResult, c.cancelLone = startCheck(ctx, c.client, "lone"), cancel
@@ -238,7 +238,7 @@ func TestStalledRequestsNeitherCollectChecksNorFillTheMainLane(t *testing.T) {
 	var c combiner
 	start := time.Now()
 	for range stalledMax + 1 {
-		if c.start(start) != mainLane || !c.isBusy(start) {
+		if c.start(start) != checkLane || !c.isBusy(start) {
 			t.Fatal("a new request counts as stalled")
 		}
 	}

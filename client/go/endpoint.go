@@ -28,15 +28,16 @@ const (
 type lane int
 
 const (
-	mainLane   lane = iota
-	slowLane        // checks that are likely to wait for a leader
-	upkeepLane      // renewals and settlements
-	waitLane        // calls that a node may keep waiting, and probes; each has a connection
+	mainLane   lane = iota // calls that have no other lane, such as reservations and reports
+	checkLane              // these must not wait behind the main lane, because their policies may fail open
+	slowLane               // checks that are likely to wait for a leader
+	upkeepLane             // renewals and settlements
+	waitLane               // calls that a node may keep waiting, and probes; each has a connection
 	laneCount
 )
 
 // connectionsMax bounds the requests in flight to one node, because HTTP/1.1 has one on each connection.
-var connectionsMax = [laneCount]int{mainLane: 128, slowLane: 2048, upkeepLane: 128, waitLane: 0}
+var connectionsMax = [laneCount]int{mainLane: 128, checkLane: 128, slowLane: 2048, upkeepLane: 128, waitLane: 0}
 
 // An endpoint is one of Config.URLs with its connections.
 type endpoint struct {

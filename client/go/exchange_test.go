@@ -50,7 +50,7 @@ func TestCheckThatWasNeverWrittenIsSentOnAnotherConnection(t *testing.T) {
 	fake := startFakeNode(t)
 	c := newClient(t, Config{}, fake.url)
 	e, connections := c.nodes.endpoints[0], make(chan *breakableConn, 10)
-	transport := e.pools.Load().lanes[mainLane]
+	transport := e.pools.Load().lanes[checkLane]
 	transport.MaxConnsPerHost = 1
 	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		plain, err := e.dial(ctx, network, address)
@@ -76,15 +76,15 @@ func TestOldConnectionsAreRetiredWithoutFailingARequest(t *testing.T) {
 	c := newClient(t, Config{DisableCombining: true}, fake.url)
 	e, isClosed := c.nodes.endpoints[0], make(chan struct{})
 	old := e.pools.Load()
-	old.lanes[mainLane].IdleConnTimeout = 0
-	old.lanes[mainLane].DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+	old.lanes[checkLane].IdleConnTimeout = 0
+	old.lanes[checkLane].DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		plain, err := e.dial(ctx, network, address)
 		return &watchedConn{plain, sync.OnceFunc(func() { close(isClosed) })}, err
 	}
 	first := startCheck(context.Background(), c, "a")
 	inFlight := receive(t, fake.requests)
 
-	if e.transport(mainLane, time.Now().Add(connectionAgeMax)) == old.lanes[mainLane] {
+	if e.transport(checkLane, time.Now().Add(connectionAgeMax)) == old.lanes[checkLane] {
 		t.Fatal("the connections are not replaced")
 	}
 	second := startCheck(context.Background(), c, "b")
@@ -102,4 +102,30 @@ type watchedConn struct {
 func (c *watchedConn) Close() error {
 	c.onClose()
 	return c.Conn.Close()
+}
+
+func TestCheckDoesNotQueueBehindReportsAndReservations(t *testing.T) {
+	fake := startFakeNode(t)
+	c := newClient(t, Config{Timeout: time.Hour}, fake.url)
+	c.nodes.endpoints[0].pools.Load().lanes[checkLane].MaxConnsPerHost = 1
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go c.Report(ctx, Request{Hits: 1})
+	expectPath(t, fake, reportPath)
+	go c.Reserve(ctx, Request{ID: "own"}, ReserveOptions{})
+	expectPath(t, fake, holdsPath)
+
+	check := startCheck(ctx, c, "a")
+	expectPath(t, fake, checkPath).admit()
+	wantNoError(t, check)
+}
+
+func TestAdjustmentWithoutRoomIsARefusal(t *testing.T) {
+	fake := startFakeNode(t)
+	c := newClient(t, Config{}, fake.url).WithErrorCodes()
+	go func() { (<-fake.requests).reply(507, `{"error":"no room","code":"counters_full"}`) }()
+	_, err := c.Adjust(context.Background(), "default/budget", Adjustment{ID: "1", Name: "monthly", Grant: 5})
+	if refused := asRefused(err); refused == nil || refused.Status != 507 || ErrorCode(err) != "counters_full" {
+		t.Errorf("got %v", err)
+	}
 }

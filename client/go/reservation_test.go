@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 )
@@ -30,10 +31,22 @@ func TestCanceledRequestForAReservationIsRefunded(t *testing.T) {
 	}
 }
 
+func TestRefundDoesNotWaitForQuota(t *testing.T) {
+	fake := startFakeNode(t)
+	c := newClient(t, Config{}, fake.url)
+	ctx, cancel := context.WithCancel(context.Background())
+	go c.Reserve(ctx, Request{}, ReserveOptions{Wait: time.Minute})
+	expectPath(t, fake, holdsPath)
+	cancel()
+	if again := expectPath(t, fake, holdsPath); !strings.Contains(again.body, `"wait":"0h0m0s0ms"`) {
+		t.Errorf("got %s", again.body)
+	}
+}
+
 func TestSettlementDoesNotQueueBehindChecks(t *testing.T) {
 	fake := startFakeNode(t)
 	c := newClient(t, Config{}, fake.url)
-	c.nodes.endpoints[0].pools.Load().lanes[mainLane].MaxConnsPerHost = 1
+	c.nodes.endpoints[0].pools.Load().lanes[checkLane].MaxConnsPerHost = 1
 	go func() { (<-fake.requests).reply(200, held) }()
 	reservation, err := c.Reserve(context.Background(), Request{Hits: 5}, ReserveOptions{})
 	if err != nil {

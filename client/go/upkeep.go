@@ -121,6 +121,7 @@ func (u *upkeep) readSettlement(a *answer, used Usage) (Settlement, error) {
 // refundLost undoes a request for a reservation whose answer was lost. A repetition returns its hold.
 func (u *upkeep) refundLost(request call) {
 	request.operation = "" // No caller waits for it any more.
+	request.wait = 0       // Waiting would take quota and a connection from callers that still want them.
 	u.insist(request, func(a *answer) {
 		if a.Body.Hold.ID != "" {
 			_, _ = u.settle(a.Body.Hold, Usage{Hits: new(int64), Costs: u.noCosts()})
