@@ -7,6 +7,7 @@ import { hasFailedOpen, isReply, type Message, type Outcome, type Reply, type Se
 import type { Node } from "./node.js";
 import type { Nodes } from "./nodes.js";
 import { type Outage, showsWorkingCluster } from "./outage.js";
+import { networkTimeout } from "./timeout.js";
 
 /** The pause after all nodes have failed. It doubles with each round. */
 const PAUSE_MIN_MS = 10;
@@ -146,9 +147,12 @@ export class Call {
     throw new UnavailableError(reason ?? "the timeout is too short", mayHaveHappened, code);
   }
 
-  /** The client's timeout is the service's choice. That of a call may be what the service's own caller has left. */
+  /**
+   * The client's timeout is the service's choice. That of a call may be what the service's own caller has left. A wait
+   * for quota does not count, because the node's denial comes only after it.
+   */
   #hasFairTime(): boolean {
-    return (this.spec.waitMs ?? 0) + this.#timeoutMs >= Math.min(FAIR_TIME_MS, this.#cluster.timeoutMs);
+    return this.#timeoutMs >= Math.min(FAIR_TIME_MS, this.#cluster.timeoutMs);
   }
 
   #waitLeftMs(now: number): number {
@@ -187,7 +191,7 @@ export class Call {
   #send(sender: Sender, message: Message, now: number): Promise<Outcome> {
     return new Promise((resolve) => {
       const done = (outcome: Outcome) => {
-        clearTimeout(timer);
+        cancelTimeout();
         this.#interrupt = undefined;
         resolve(outcome);
       };
@@ -196,7 +200,7 @@ export class Call {
         const reason = `no response within ${Math.round(performance.now() - now)} ms`;
         done({ kind: "interrupted", reason, mayHaveArrived: cancel() });
       };
-      const timer = setTimeout(interrupt, timerMs(this.#attemptMs(now)));
+      const cancelTimeout = networkTimeout(interrupt, timerMs(this.#attemptMs(now)));
       this.#interrupt = interrupt;
     });
   }

@@ -9,6 +9,7 @@ import {
   readAccount,
   readEvents,
 } from "./accounts.js";
+import { Backlog } from "./backlog.js";
 import { type CallSpec, TooHastyError } from "./call.js";
 import { Caller } from "./caller.js";
 import { detached } from "./context.js";
@@ -18,7 +19,7 @@ import { AbortError, UnavailableError } from "./errors.js";
 import { RemoteHold } from "./hold.js";
 import type { Operation } from "./hook.js";
 import type { Limiter } from "./limiter.js";
-import { CHECK_PATH, type Message, post } from "./messages.js";
+import { CHECK_PATH, type Message, post, type Reply } from "./messages.js";
 import { Observer } from "./observer.js";
 import type {
   CallOptions,
@@ -30,6 +31,7 @@ import type {
   ReportOptions,
   ReserveOptions,
 } from "./options.js";
+import { isCodeOfWorkingCluster } from "./outage.js";
 import { Reservation, zeros } from "./reservation.js";
 import { Warnings, warningsByClient } from "./warnings.js";
 
@@ -52,6 +54,7 @@ export class Client implements Limiter {
   readonly #onUnavailable: OnUnavailable;
   readonly #warnings: Warnings;
   readonly #observer: Observer;
+  readonly #backlog: Backlog;
 
   /** A host in `urls` may be a DNS name with several addresses, each of which is a node. */
   constructor(urls: string | readonly string[], options: ClientOptions = {}) {
@@ -63,6 +66,7 @@ export class Client implements Limiter {
     this.#onUnavailable = choice(onUnavailable ?? "deny");
     this.#warnings = new Warnings(logger);
     this.#observer = new Observer(onResult, this.#warnings);
+    this.#backlog = new Backlog(this.#warnings);
     this.#caller = new Caller([urls].flat(), options, this.#warnings);
     warningsByClient.set(this, this.#warnings);
   }
@@ -171,7 +175,7 @@ export class Client implements Limiter {
     try {
       const reply = await this.#caller.call(spec, options);
       decision = readDecision(reply, body.hits);
-      if (decision.admitted && !decision.unavailable) hold = new RemoteHold(this.#caller, this.#warnings, ttlMs, reply);
+      if (decision.admitted && !decision.unavailable) hold = this.#holdIn(reply, ttlMs);
     } catch (error) {
       const mayBeCharged = (error instanceof UnavailableError || error instanceof AbortError) && error.mayHaveHappened;
       // A caller with its own id may repeat the call itself.
@@ -184,17 +188,29 @@ export class Client implements Limiter {
     return reservation;
   }
 
+  #holdIn(reply: Reply, ttlMs: number): RemoteHold {
+    return new RemoteHold(this.#caller, this.#backlog, this.#warnings, ttlMs, reply);
+  }
+
   /** Repeats an unanswered reservation to find its hold, and settles that with nothing. */
   async #refund(reservation: Message, ttlMs: number, units: string[]): Promise<void> {
-    try {
-      const message = { ...reservation, isDetached: true };
-      const reply = await this.#caller.call({ purpose: "upkeep", message, isRepeatable: true }, {});
-      const { admitted, unavailable } = readDecision(reply, 0);
-      if (!admitted || unavailable) return;
-      const hold = new RemoteHold(this.#caller, this.#warnings, ttlMs, reply);
+    const message = { ...reservation, isDetached: true };
+    let hold: RemoteHold | undefined;
+    const refund = async () => {
+      if (!hold) {
+        const reply = await this.#caller.call({ purpose: "upkeep", message, isRepeatable: true }, {});
+        const { admitted, unavailable } = readDecision(reply, 0);
+        if (!admitted || unavailable) return;
+        hold = this.#holdIn(reply, ttlMs);
+      }
       await hold.settle({ hits: 0, costs: zeros(units) }, {}, { isDetached: true });
+    };
+    try {
+      await refund();
     } catch (error) {
       this.#warnings.warn("an unanswered reservation may stay charged", error);
+      // A full cluster has reserved nothing, and rejects so many requests that they would crowd out the settlements.
+      if (error instanceof UnavailableError && !isCodeOfWorkingCluster(error.code)) this.#backlog.add(refund, ttlMs);
     }
   }
 

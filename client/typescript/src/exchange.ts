@@ -4,6 +4,7 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { asObject, type Done, type Failure, type Message, type Outcome, type Reply } from "./messages.js";
+import { networkTimeout } from "./timeout.js";
 
 /** More than the longest response of a node. */
 const REPLY_BYTES_MAX = 16 << 20;
@@ -26,7 +27,7 @@ export class Exchange {
   readonly #message: Message;
   readonly #settings: ExchangeSettings;
   readonly #done: Done;
-  #connectTimer: NodeJS.Timeout | undefined;
+  #cancelConnectTimeout: (() => void) | undefined;
   #isInHandshake = false;
   #isOver = false;
 
@@ -44,7 +45,7 @@ export class Exchange {
   cancel(): boolean {
     if (!this.#isOver) {
       this.#isOver = true;
-      clearTimeout(this.#connectTimer);
+      this.#cancelConnectTimeout?.();
       this.#request.destroy();
     }
     return this.sentAt !== undefined;
@@ -60,7 +61,7 @@ export class Exchange {
 
   #awaitConnection(socket: Socket): void {
     const giveUp = () => this.#fail("other", "no connection was made in time");
-    this.#connectTimer = setTimeout(giveUp, this.#settings.connectMs).unref();
+    this.#cancelConnectTimeout = networkTimeout(giveUp, this.#settings.connectMs, { keepsProcessAlive: false });
     if (socket instanceof TLSSocket) {
       socket.once("connect", () => {
         this.#isInHandshake = true;
@@ -73,7 +74,7 @@ export class Exchange {
 
   #write(socket: Socket): void {
     if (this.#isOver) return;
-    clearTimeout(this.#connectTimer);
+    this.#cancelConnectTimeout?.();
     const now = performance.now();
     this.#isInHandshake = false;
     this.sentAt = now;

@@ -65,7 +65,8 @@ export class FakeLimiter implements Limiter {
   async #decide(call: FakeCall): Promise<Decision> {
     const result = await this.decide(call);
     const fields = typeof result === "boolean" ? { admitted: result } : result;
-    return { ...plainDecision(fields.admitted ?? true, call.hits), ...fields };
+    const headers = fields.retryAfterSeconds === undefined ? {} : { "retry-after": String(fields.retryAfterSeconds) };
+    return { ...plainDecision(fields.admitted ?? true, call.hits), headers, ...fields };
   }
 }
 

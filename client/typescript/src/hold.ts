@@ -1,5 +1,6 @@
 // A reservation as the nodes have it: renewing and settling it.
 
+import type { Backlog } from "./backlog.js";
 import type { Caller } from "./caller.js";
 import { backgroundTimer } from "./context.js";
 import { duration } from "./encoding.js";
@@ -20,6 +21,7 @@ interface HoldBody {
 
 export class RemoteHold implements Hold {
   readonly #caller: Caller;
+  readonly #backlog: Backlog;
   readonly #warnings: Warnings;
   readonly #ttlMs: number;
   readonly #path: string;
@@ -30,12 +32,13 @@ export class RemoteHold implements Hold {
   #timer: NodeJS.Timeout | undefined;
 
   /** `reply` has admitted the reservation. */
-  constructor(caller: Caller, warnings: Warnings, ttlMs: number, reply: Reply) {
+  constructor(caller: Caller, backlog: Backlog, warnings: Warnings, ttlMs: number, reply: Reply) {
     const { id, expiresInSeconds } = read(reply, ({ hold }: { hold: HoldBody }) => ({
       id: hold.id,
       expiresInSeconds: hold.expiresInSeconds,
     }));
     this.#caller = caller;
+    this.#backlog = backlog;
     this.#warnings = warnings;
     this.#ttlMs = ttlMs;
     this.#path = `/v1/holds/${encodeURIComponent(id)}`;
@@ -54,6 +57,10 @@ export class RemoteHold implements Hold {
     const message = { ...post(`${this.#path}/settle`, usage, "upkeep"), isDetached };
     const reply = await this.#caller.call({ purpose: "upkeep", message, isRepeatable: true }, options);
     return read(reply, (body: Settled) => ({ costs: {}, unusedCosts: [], ...body }));
+  }
+
+  settleInBackground(usage: Usage): void {
+    this.#backlog.add(() => this.settle(usage, {}, { isDetached: true }), this.#ttlMs);
   }
 
   #scheduleRenewal(): void {

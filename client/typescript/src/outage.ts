@@ -174,5 +174,9 @@ function isAnswerToProbe(outcome: Outcome): boolean {
 }
 
 export function showsWorkingCluster(outcome: Outcome): boolean {
-  return isReply(outcome) && CODES_OF_WORKING_CLUSTER.has(codeOf(outcome));
+  return isReply(outcome) && isCodeOfWorkingCluster(codeOf(outcome));
+}
+
+export function isCodeOfWorkingCluster(code: string | undefined): boolean {
+  return CODES_OF_WORKING_CLUSTER.has(code);
 }

@@ -1,6 +1,6 @@
 import type { Decision } from "./decision.js";
 import { CALL_OPTIONS, entries, known, text, whole } from "./encoding.js";
-import { InvalidArgumentError, RefusedError } from "./errors.js";
+import { InvalidArgumentError, RefusedError, UnavailableError } from "./errors.js";
 import type { CallOptions, Usage } from "./options.js";
 import type { Warnings } from "./warnings.js";
 
@@ -20,6 +20,8 @@ export interface Settlement extends Settled {
 /** @internal Where a reservation is settled. What `usage` does not name is charged as reserved. */
 export interface Hold {
   settle(usage: Usage, options: CallOptions): Promise<Settlement>;
+  /** Goes on trying after `settle` has got no answer. */
+  settleInBackground?(usage: Usage): void;
 }
 
 /**
@@ -76,7 +78,10 @@ export class Reservation implements AsyncDisposable {
     }
   }
 
-  /** Settles what was counted. A failure is only a warning, because the work in the block is done. */
+  /**
+   * Settles what was counted. A failure is only a warning, because the work in the block is done.
+   * If no node answers, the client goes on trying in the background.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#state === "settled") return;
     try {
@@ -85,6 +90,7 @@ export class Reservation implements AsyncDisposable {
       // An outage must not hide a refused amount.
       const cause = error instanceof RefusedError ? String(error.status) : "";
       this.#warnings.warn("a reservation was not settled, and may stay charged in full", error, cause);
+      if (error instanceof UnavailableError) this.#hold?.settleInBackground?.(this.#usage());
     }
   }
 

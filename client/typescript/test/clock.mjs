@@ -26,7 +26,15 @@ export function virtualClock(t) {
     delete performance.now;
     Object.assign(globalThis, real);
   });
+  const fireDueTimers = () => {
+    for (const timer of timers) if (timer.dueAt <= now && timers.delete(timer)) timer.callback();
+  };
   const clock = {
+    /** Time passes, and timers fire before any socket is read, as after long synchronous work. */
+    block(ms) {
+      now += ms;
+      fireDueTimers();
+    },
     /** Time passes, and no timer fires, as in a process that is paused. */
     skip(ms) {
       now += ms;
@@ -35,7 +43,7 @@ export function virtualClock(t) {
       await settleSockets();
       for (let passed = 0; passed < ms; passed += stepMs) {
         now += stepMs;
-        for (const timer of timers) if (timer.dueAt <= now && timers.delete(timer)) timer.callback();
+        fireDueTimers();
         await settleSockets();
       }
     },

@@ -91,7 +91,8 @@ test("fake records calls, and decides as the test says", async () => {
   assert.deepEqual(fake.calls, [{ ...call, settled: { hits: 1, costs: { tokens: 7 } } }]);
 
   fake.decide = () => ({ admitted: false, retryAfterSeconds: 3 });
-  const { admitted, granted, retryAfterSeconds } = await fake.check("a");
+  const { admitted, granted, retryAfterSeconds, headers } = await fake.check("a");
+  assert.deepEqual(headers, { "retry-after": "3" });
   assert.deepEqual([admitted, granted, retryAfterSeconds], [false, 0, 3]);
   await assert.rejects(fake.reserve("a"), { name: "DeniedError", message: /in 3 s/ });
   assert.ok((await fake.report("a")).recorded);

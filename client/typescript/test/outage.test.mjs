@@ -167,3 +167,74 @@ test("probes do not keep the process alive, even while they connect", async (t) 
   // Probes would go on for a minute.
   await promisify(execFile)(process.execPath, ["-e", program], { cwd: PACKAGE, timeout: 45_000 });
 });
+
+test("wait for quota does not make a tiny timeout fail open", async (t) => {
+  // The denial would come just after the wait.
+  const { clock, client } = await setUp(t, frozen);
+  const { error } = await clock.measure(client.reserve("a", { waitMs: 1000, timeoutMs: 1 }));
+  assert.match(String(error), /too short to fail open/);
+});
+
+for (const isConnected of [true, false]) {
+  test(`blocked event loop admits nothing ${isConnected ? "on an open" : "on a new"} connection`, async (t) => {
+    const { clock, client } = await setUp(t, () => [429, { admitted: false, limits: [] }], { timeoutMs: 300 });
+    if (isConnected) await client.check("a");
+    const checking = client.check("a");
+    // The request has its connection, but no socket has been read.
+    await new Promise(process.nextTick);
+    clock.block(500);
+    assert.equal((await checking).admitted, false);
+  });
+}
+
+test("refund and disposal are repeated after an outage", async (t) => {
+  const held = (id) => [200, { admitted: true, limits: [], hold: { id, expiresInSeconds: 60 } }];
+  const { node, clock, client } = await setUp(t, () => held("used"), { timeoutMs: 200 });
+  const used = await client.reserve("a", { costs: { tokens: 4000 } });
+  used.add(700, "tokens");
+  node.handle = frozen;
+  await clock.measure(used[Symbol.asyncDispose]());
+  assert.ok((await clock.measure(client.reserve("b", { costs: { tokens: 4000 } }))).value.decision.unavailable);
+  await clock.advance(2500);
+
+  const settled = {};
+  node.handle = ({ path, body }) => {
+    if (!path.endsWith("/settle")) return held("lost");
+    settled[path] = body;
+    return [200, { charged: 0, refunded: 0, overdrawn: 0 }];
+  };
+  await clock.advance(2000);
+  assert.deepEqual(settled, {
+    "/v1/holds/used/settle": { costs: { tokens: 700 } },
+    "/v1/holds/lost/settle": { hits: 0, costs: { tokens: 0 } },
+  });
+});
+
+test("settlement that keeps failing blocks no other, and a full cluster gets no repetitions", async (t) => {
+  const held = ({ body }) => [200, { admitted: true, limits: [], hold: { id: body.id, expiresInSeconds: 60 } }];
+  const { node, clock, client } = await setUp(t, held, { timeoutMs: 200 });
+  const reservations = [await client.reserve("a", { id: "stuck" }), await client.reserve("a", { id: "next" })];
+  node.handle = () => [503, { error: "full", code: "counters_full" }];
+  await clock.measure(client.reserve("b"));
+  for (const reservation of reservations) await clock.measure(reservation[Symbol.asyncDispose]());
+
+  const answered = [];
+  node.handle = ({ path }) => {
+    if (path.includes("stuck")) return noLeader();
+    answered.push(path);
+    return [200, { charged: 0, refunded: 1, overdrawn: 0 }];
+  };
+  await clock.advance(3000);
+  assert.deepEqual(answered, ["/v1/holds/next/settle"]);
+});
+
+test("settlement is given up with a warning once it is too late", async (t) => {
+  const held = () => [200, { admitted: true, limits: [], hold: { id: "h", expiresInSeconds: 60 } }];
+  const { node, clock, client, logger } = await setUp(t, held, { timeoutMs: 200 });
+  const reservation = await client.reserve("a");
+  node.handle = frozen;
+  await clock.measure(reservation[Symbol.asyncDispose]());
+  clock.skip(120_000);
+  await clock.advance(50);
+  assert.match(logger.lines.at(-1), /given up on a settlement/);
+});
