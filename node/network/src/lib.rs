@@ -1,9 +1,11 @@
 //! How nodes find and reach each other, and who may connect.
 //!
 //! [`gossip`] finds the other nodes, [`transport`] carries frames between them, and [`security`] has the certificates,
-//! tokens and keys of every port. Frames are bytes here: this crate must not know limits, Raft or the disk.
+//! tokens and keys of every port. [`name_cache`] bridges outages of DNS. Frames are bytes here: this crate must not know
+//! limits, Raft or the disk.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 pub mod gossip;
+pub mod name_cache;
 pub mod security;
 pub mod transport;

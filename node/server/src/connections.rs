@@ -26,7 +26,7 @@ use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, Sleep};
 
-use super::accept::{DrainPhase, Server};
+use super::accept::{DrainPhase, Server, WhenFull};
 use super::access::Origin;
 use super::ext_proc::ExternalProcessor;
 use super::half_close::SharedStream;
@@ -45,6 +45,7 @@ pub struct Bounds {
     pub connections_max: usize,
     /// The same for each address.
     pub address_connections_max: usize,
+    pub when_full: WhenFull,
     /// How long a connection may take to send the head of its first request.
     pub first_head: Duration,
     /// How long a connection may be idle, or take to send a later head. This is longer than clients keep idle
@@ -76,9 +77,14 @@ impl Bounds {
     /// threads.
     pub const GRPC_CONNECTIONS_MAX: usize = 2048;
     /// Connections that the admin port accepts, and the health port: a few probes and scrapers.
-    const INTERNAL_CONNECTIONS_MAX: usize = 256;
+    pub(super) const INTERNAL_CONNECTIONS_MAX: usize = 256;
 
-    /// The bounds of the admin port and the health port.
+    /// The bounds of the health port. A probe that fails restarts the node, so idle connections cannot keep it out.
+    pub fn health() -> Self {
+        Self { when_full: WhenFull::CloseOldest, ..Self::internal(0) }
+    }
+
+    /// The bounds of the admin port.
     pub fn internal(body_bytes_max: usize) -> Self {
         Self::shared(Self::INTERNAL_CONNECTIONS_MAX, body_bytes_max)
     }
@@ -101,6 +107,13 @@ impl Bounds {
         Self { address_connections_max: connections_max / 4, ..Self::of(connections_max, body_bytes_max) }
     }
 
+    /// These bounds for a process whose limit of open files allows only `connections_max`. One address still cannot use
+    /// up all of them.
+    pub fn lowered_to(self, connections_max: usize) -> Self {
+        let address_connections_max = self.address_connections_max.min(connections_max - connections_max / 4);
+        Self { connections_max, address_connections_max, ..self }
+    }
+
     /// The default bounds, with these maxima for connections and for the length of a body.
     pub fn of(connections_max: usize, body_bytes_max: usize) -> Self {
         Self { connections_max, body_bytes_max, ..Self::default() }
@@ -116,6 +129,7 @@ impl Default for Bounds {
         Self {
             connections_max: Self::CONNECTIONS_MAX_DEFAULT,
             address_connections_max: usize::MAX,
+            when_full: WhenFull::Refuse,
             first_head: Duration::from_secs(10),
             idle: Duration::from_mins(10),
             body: Duration::from_secs(10),
@@ -171,7 +185,7 @@ impl Routes {
         let builder = Arc::new(builder(&bounds));
         let bodies = Arc::new(BodyBudget::of(bounds.bodies_bytes_max));
         let responses = Arc::new(ResponseBudget::new(bounds.responses_bytes_max));
-        Server::start(listener, places, bounds.unread, REFUSAL, move |accepted, phases| {
+        Server::start(listener, places, bounds.unread, bounds.when_full, REFUSAL, move |accepted, phases| {
             let Self { router, shortcut, rate_limits, processor, failed_handshakes } = self.clone();
             let (builder, bodies, responses) = (Arc::clone(&builder), Arc::clone(&bodies), Arc::clone(&responses));
             let observed = move |origin, stream| ObservedService {

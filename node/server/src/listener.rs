@@ -31,6 +31,14 @@ pub(super) enum Accepted {
 }
 
 impl Listener {
+    /// The port, for the log.
+    pub(super) fn name(&self) -> String {
+        match self {
+            Self::Tcp(listener, _) => listener.local_addr().map(|at| at.port().to_string()).unwrap_or_default(),
+            Self::Unix(_) => "the Unix socket".to_owned(),
+        }
+    }
+
     /// A connection whose client reads nothing for `unread` is closed.
     pub(super) async fn accept(&self, unread: Duration) -> io::Result<Accepted> {
         match self {

@@ -33,6 +33,9 @@ pub struct ServeArgs {
     /// The node creates it if needed. Two processes cannot share a directory: the second refuses to start. RAFT_VOL_DIR
     /// and --raft-vol-dir are aliases. If both variables are set, they must be equal.
     ///
+    /// Set it in a container, because the default changes with the host name. A node that would start empty next to data
+    /// that may be its own stops, and names that data. See docs/guides/nodes.md#keep-the-data-directory.
+    ///
     /// Example: DATA_DIR=/var/lib/quorate
     #[arg(
         long,
@@ -88,7 +91,8 @@ pub struct ServeArgs {
 
     /// The DNS server that resolves the names in `CLUSTERS` [default: the system's servers]
     ///
-    /// Give `IP:PORT`; the default port is 53. /etc/hosts always comes first. Answers are not cached.
+    /// Give `IP:PORT`; the default port is 53. /etc/hosts always comes first. The node uses earlier answers only while
+    /// DNS fails. See docs/guides/nodes.md#dns-discovery.
     ///
     /// Example: DNS_SERVER=10.96.0.10:53
     #[arg(long, env = "DNS_SERVER", value_name = "IP:PORT", hide_env_values = true, help_heading = CLUSTER)]
@@ -171,8 +175,9 @@ pub struct ServeArgs {
 
     /// The health port: TCP, for /health, /ready and /metrics [default: SERVER_PORT + 300]
     ///
-    /// It has a separate limit of 256 connections. Point probes and scrapers at this port. The data port serves the
-    /// same endpoints, but probes there can fail on a healthy node when clients use up its connections.
+    /// It has a separate limit of 256 connections, at which a new one replaces the oldest. Point probes and scrapers at
+    /// this port. The data port serves the same endpoints, but probes there can fail on a healthy node when clients use
+    /// up its connections.
     ///
     /// Example: HEALTH_PORT=8380
     #[arg(long, env = "HEALTH_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
@@ -343,7 +348,8 @@ pub struct ServeArgs {
     ///
     /// Further connections get an error (503 over HTTP) and are closed. Each connection needs a file descriptor. The
     /// node raises its open file limit (`ulimit -n`) as far as permitted, and reserves 4096 descriptors for its log,
-    /// its peers and the other ports. It logs a warning if fewer than CONNECTIONS_MAX descriptors remain.
+    /// its peers and the other ports. It logs a warning if fewer than CONNECTIONS_MAX descriptors remain. See
+    /// docs/guides/nodes.md#open-files.
     ///
     /// Example: CONNECTIONS_MAX=5000
     #[arg(long, env = "CONNECTIONS_MAX", value_name = "NUMBER", hide_env_values = true, help_heading = CAPACITY)]

@@ -38,6 +38,7 @@ pub struct Settings {
     pub contacts: ContactList,
     pub bootstrap_expect: usize,
     pub data_dir: PathBuf,
+    pub data_dir_source: DataDirSource,
     /// In bytes.
     pub disk_reserve: u64,
     pub policies: Option<PathBuf>,
@@ -52,6 +53,15 @@ pub struct Settings {
     pub replacing: ReplacementRules,
     pub drain_delay: Duration,
     pub stop_with_stdin: bool,
+}
+
+/// What determines the data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataDirSource {
+    /// `DATA_DIR` or its alias.
+    Setting,
+    NodeId,
+    HostName,
 }
 
 /// The address of each port. All but `discovery` use TCP.
@@ -167,6 +177,7 @@ impl Settings {
             bootstrap_expect: reader.bootstrap_expect(args.bootstrap_expect.as_deref(), &contacts),
             contacts,
             data_dir: reader.data_dir(args.data_dir.as_deref(), machine.raft_vol_dir.as_deref(), &node_name),
+            data_dir_source: data_dir_source(args, machine),
             node_name,
             disk_reserve: reader.size("DISK_RESERVE", args.disk_reserve.as_deref(), DISK_RESERVE_DEFAULT),
             policies: reader::given(args.policies.as_deref()).map(PathBuf::from),
@@ -200,6 +211,17 @@ impl Settings {
             stop_with_stdin: reader.switch("STOP_WITH_STDIN", args.stop_with_stdin.as_deref(), false),
         };
         reader.finish(settings)
+    }
+}
+
+fn data_dir_source(args: &ServeArgs, machine: &Host) -> DataDirSource {
+    let is_set = |value: &Option<String>| reader::given(value.as_deref()).is_some();
+    if is_set(&args.data_dir) || is_set(&machine.raft_vol_dir) {
+        DataDirSource::Setting
+    } else if is_set(&args.node_id) {
+        DataDirSource::NodeId
+    } else {
+        DataDirSource::HostName
     }
 }
 

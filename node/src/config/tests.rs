@@ -47,6 +47,7 @@ fn unset_settings_have_their_defaults() {
         contacts: ContactList::default(),
         bootstrap_expect: 1,
         data_dir: "./data/host-1".into(),
+        data_dir_source: DataDirSource::HostName,
         policies: None,
         default_limit: Some(DefaultLimit { limit: 10, window: Duration::from_mins(1) }),
         doors: DoorSettings::default(),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::Volume;
+use super::folder_watch::{DataLoss, FolderWatch};
 
 /// The default of `DISK_RESERVE`, in bytes.
 pub const DISK_RESERVE_DEFAULT: u64 = 64 << 20;
@@ -14,15 +15,22 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-pub(super) struct FolderSpace(pub PathBuf);
+pub(super) struct FolderVolume {
+    pub folder: PathBuf,
+    pub watch: FolderWatch,
+}
 
-impl Volume for FolderSpace {
+impl Volume for FolderVolume {
     fn free(&self) -> Option<u64> {
-        free(&self.0)
+        free(&self.folder)
     }
 
     fn size(&self) -> Option<u64> {
-        size(&self.0)
+        size(&self.folder)
+    }
+
+    fn loss(&self) -> Option<DataLoss> {
+        self.watch.loss()
     }
 }
 

@@ -16,7 +16,7 @@ use super::error::OpenError;
 use super::replace_file::sync_folder_of;
 use super::{Image, SnapshotStore};
 
-const FILE: &str = "snapshot.bin";
+pub(super) const FILE: &str = "snapshot.bin";
 
 /// Prefix and suffix of the temporary files, with a number in between.
 const TEMPORARY_NAME: (&str, &str) = ("snapshot.", ".tmp");

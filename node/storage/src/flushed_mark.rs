@@ -12,7 +12,7 @@ use std::path::Path;
 
 use super::error::OpenError;
 
-const FILE: &str = "flushed";
+pub(super) const FILE: &str = "flushed";
 
 /// Magic, the offset after the last flushed byte of the log (u64), CRC-32 of both (u32), all little-endian.
 const BYTES: usize = 20;

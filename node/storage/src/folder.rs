@@ -6,11 +6,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::archive::archive;
-use super::disk_space::FolderSpace;
+use super::disk_space::FolderVolume;
 use super::error::OpenError;
 use super::file_identity::{self, FileIdentityStore};
 use super::file_log::{FileLog, chunk_bytes_max};
 use super::file_snapshot::FileSnapshotStore;
+use super::folder_watch::FolderWatch;
 use super::log_tail::check_tail;
 use super::replace_file::sync_folder_of;
 use super::{Disk, LogState, LogStore};
@@ -96,7 +97,8 @@ impl Disk {
         for path in [&log_folder, folder] {
             sync_folder_of(path).map_err(|error| OpenError::io("sync the folder of", path, error))?;
         }
-        let volume = Arc::new(FolderSpace(folder.to_owned()));
+        let watch = FolderWatch::new(folder).map_err(|error| OpenError::io("open", &log_folder, error))?;
+        let volume = Arc::new(FolderVolume { folder: folder.to_owned(), watch });
         let disk = Self { volume, log: Arc::new(log), snapshots: Arc::new(snapshots), identity: Arc::new(identity) };
         Ok((disk, lock))
     }

@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use prometheus::Histogram;
 use serde::{Deserialize, Serialize};
 
+mod address_file;
 mod archive;
 mod chunk_deletion;
 mod disk_space;
@@ -25,6 +26,7 @@ mod flush_groups;
 mod flushed_mark;
 mod flushes;
 mod folder;
+mod folder_watch;
 mod identity;
 mod log_codec;
 mod log_replay;
@@ -32,6 +34,7 @@ mod log_tail;
 mod read_only;
 mod replace_file;
 
+pub use address_file::{read_addresses, write_addresses};
 pub use disk_space::{DISK_RESERVE_DEFAULT, DiskSpace, is_full};
 pub use error::OpenError;
 pub use error::invalid;
@@ -40,6 +43,7 @@ pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
 pub use flushes::FLUSH_SECONDS;
 pub use folder::{DirectoryLock, lock_for_reading};
+pub use folder_watch::DataLoss;
 pub use identity::{AlreadyInCluster, Identity, Promise};
 pub use read_only::{LogCopy, LogCopyError, read_identity, read_snapshots};
 pub use replace_file::sync_folder_of;
@@ -207,12 +211,16 @@ pub trait IdentityStore: Send + Sync + 'static {
     fn save(&self, identity: &Identity) -> io::Result<()>;
 }
 
-/// Reports disk space. Calls may block for as long as the file system takes to answer.
+/// Reports disk space, and whether the data still exists. Calls may block for as long as the file system takes to answer.
 pub trait Volume: Send + Sync + 'static {
     /// The bytes that may still be written; `None` if unknown.
     fn free(&self) -> Option<u64>;
     /// The size of the whole disk in bytes; `None` if unknown.
     fn size(&self) -> Option<u64> {
+        None
+    }
+    /// What the next start would not find, although writes succeed.
+    fn loss(&self) -> Option<DataLoss> {
         None
     }
 }

@@ -9,6 +9,7 @@ mod connections;
 mod counters;
 mod dates;
 mod file_system;
+mod host_names;
 mod partitions;
 mod slow_links;
 mod storage;

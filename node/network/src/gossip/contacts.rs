@@ -12,10 +12,12 @@ use futures::future::{BoxFuture, FutureExt as _, join_all};
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::proto::rr::Name;
 use parking_lot::Mutex;
 use quorate_node_platform::{Instant, Platform as _, Tokio};
 
 use super::Contacts;
+use crate::name_cache::NameCache;
 
 const ENTRIES_MAX: usize = 256;
 /// The maximum number of addresses that are used of one name.
@@ -24,6 +26,9 @@ const ADDRESSES_MAX: usize = 256;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The shortest time between two log messages about a name that does not resolve.
 const WARN_PERIOD: Duration = Duration::from_mins(1);
+/// How long the last addresses of a name that does not resolve are used. Other machines may have them later, and by
+/// then gossip knows the nodes.
+const STALE_MAX: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Host {
@@ -160,14 +165,28 @@ fn parse_host(host: &str) -> Result<Host, &'static str> {
 pub fn is_dns_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     let is_label = |label: &str| (1..=63).contains(&label.len()) && label.bytes().all(is_allowed);
-    name.len() <= 253 && name.strip_suffix('.').unwrap_or(name).split('.').all(is_label)
+    let name = name.strip_suffix('.').unwrap_or(name);
+    name.len() <= 253 && name.split('.').all(is_label)
 }
 
-/// Contacts whose names are resolved by DNS each time, without a cache.
+/// The name byte for byte. From text, the resolver would apply the rules of IDNA, which refuse `shop_limiter`.
+fn query_name(name: &str) -> io::Result<Name> {
+    let mut query = Name::from_labels(name.split_terminator('.').map(str::as_bytes)).map_err(io::Error::other)?;
+    query.set_fqdn(name.ends_with('.'));
+    Ok(query)
+}
+
+async fn look_up(resolver: TokioResolver, name: String, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let found = resolver.lookup_ip(query_name(&name)?).await.map_err(io::Error::other)?;
+    Ok(found.iter().take(ADDRESSES_MAX).map(|ip| SocketAddr::new(ip, port)).collect())
+}
+
+/// Contacts whose names are resolved by DNS each time.
 #[derive(Clone)]
 pub struct DnsContacts {
     list: ContactList,
     resolver: Option<TokioResolver>,
+    cache: Option<Arc<NameCache>>,
     warned: Arc<Mutex<BTreeMap<String, Option<Instant<Tokio>>>>>,
 }
 
@@ -178,7 +197,12 @@ impl DnsContacts {
     /// When there are names, no `server` is given, and the system's configuration cannot be read.
     pub fn new(list: ContactList, server: Option<SocketAddr>) -> io::Result<Self> {
         let resolver = if list.has_names() { Some(resolver(server)?) } else { None };
-        Ok(Self { list, resolver, warned: Arc::default() })
+        Ok(Self { list, resolver, cache: None, warned: Arc::default() })
+    }
+
+    /// Uses the last addresses of a name while DNS fails or hangs.
+    pub fn with_cache(self, cache: Arc<NameCache>) -> Self {
+        Self { cache: Some(cache), ..self }
     }
 
     async fn addresses_of(&self, contact: &Contact) -> Vec<SocketAddr> {
@@ -187,8 +211,13 @@ impl DnsContacts {
             Host::Name(name) => name,
         };
         let Some(resolver) = &self.resolver else { return Vec::new() };
-        match resolver.lookup_ip(name.as_str()).await {
-            Ok(found) => found.iter().take(ADDRESSES_MAX).map(|ip| SocketAddr::new(ip, contact.port)).collect(),
+        let lookup = look_up(resolver.clone(), name.clone(), contact.port).boxed();
+        let found = match &self.cache {
+            Some(cache) => cache.resolve(&contact.to_string(), STALE_MAX, lookup).await,
+            None => lookup.await,
+        };
+        match found {
+            Ok(addresses) => addresses,
             Err(error) => {
                 if Tokio::is_due(self.warned.lock().entry(name.clone()).or_default(), WARN_PERIOD) {
                     tracing::warn!(name, %error, "a name in CLUSTERS does not resolve; it is ignored until it does");
@@ -321,6 +350,17 @@ mod tests {
             assert_eq!(error.position, position, "{list}: {error}");
             assert!(error.why.contains(why), "{list}: {error}");
             assert!(error.to_string().contains("use HOST:DISCOVERY_PORT"), "{error}");
+        }
+    }
+
+    #[test]
+    fn every_accepted_name_is_queried_as_it_is_written() {
+        let longest = format!("{0}.{0}.{0}.{1}.", "a".repeat(63), "a".repeat(61));
+        for name in ["tasks.shop_limiter.", "shop_limiter_1", "_a.b_", "-a.b-", "xn--a.b--c", "1a.2.b", &longest] {
+            assert!(is_dns_name(name), "{name}");
+            let query = query_name(name).unwrap();
+            assert!(query.iter().eq(name.split_terminator('.').map(str::as_bytes)), "{name}");
+            assert_eq!(query.is_fqdn(), name.ends_with('.'), "{name}");
         }
     }
 

@@ -10,6 +10,8 @@ pub struct ConnectionLimiter {
     total_max: usize,
     address_max: usize,
     taken: Mutex<Taken>,
+    /// A limiter that counts the connections of this one and of others.
+    shared: Option<Arc<ConnectionLimiter>>,
 }
 
 #[derive(Default)]
@@ -22,19 +24,25 @@ struct Taken {
 pub struct ConnectionPermit {
     all: Arc<ConnectionLimiter>,
     from: IpAddr,
+    _shared: Option<Box<ConnectionPermit>>,
 }
 
 impl ConnectionLimiter {
     pub fn new(total_max: usize, address_max: usize) -> Arc<Self> {
-        Arc::new(Self { total_max, address_max, taken: Mutex::default() })
+        Arc::new(Self { total_max, address_max, taken: Mutex::default(), shared: None })
     }
 
-    pub fn total_max(&self) -> usize {
-        self.total_max
+    /// A limiter whose connections also count in this one.
+    pub fn part(self: &Arc<Self>, total_max: usize, address_max: usize) -> Arc<Self> {
+        Arc::new(Self { total_max, address_max, taken: Mutex::default(), shared: Some(Arc::clone(self)) })
     }
 
     /// `None` if a maximum is reached.
     pub fn take(self: &Arc<Self>, from: IpAddr) -> Option<ConnectionPermit> {
+        let shared = match &self.shared {
+            Some(shared) => Some(Box::new(shared.take(from)?)),
+            None => None,
+        };
         let mut taken = self.taken.lock();
         let count = taken.by_address.get(&from).copied().unwrap_or(0);
         if taken.total >= self.total_max || count >= self.address_max {
@@ -42,7 +50,7 @@ impl ConnectionLimiter {
         }
         taken.total += 1;
         taken.by_address.insert(from, count + 1);
-        Some(ConnectionPermit { all: Arc::clone(self), from })
+        Some(ConnectionPermit { all: Arc::clone(self), from, _shared: shared })
     }
 }
 
@@ -74,5 +82,17 @@ mod tests {
         drop((first, others));
         assert!(take(1).is_some());
         assert!(places.taken.lock().by_address.is_empty());
+    }
+
+    #[test]
+    fn parts_have_their_own_maximum_and_share_the_total() {
+        let all = ConnectionLimiter::new(5, usize::MAX);
+        let fill =
+            |part: &Arc<ConnectionLimiter>| -> Vec<_> { (0..9).filter_map(|_| part.take([0; 4].into())).collect() };
+        let (one, other) = (all.part(4, 4), all.part(4, 4));
+        let first = fill(&one);
+        assert_eq!((first.len(), fill(&other).len()), (4, 1));
+        drop(first);
+        assert_eq!(fill(&other).len(), 4);
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use prometheus::IntCounterVec;
+use quorate_node_platform::{Platform as _, Tokio};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, split};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -20,8 +21,6 @@ use super::refusals::{Reason, Refusals};
 use super::{Service, Sink, Source};
 use crate::security::{self, Connection, ConnectionLimiter, ConnectionPermit, Refused, TlsSource, Trust};
 
-/// The maximum number of open connections. Four lanes of many peers fit well.
-const CONNECTIONS_MAX: usize = 1024;
 /// The maximum number of frames of one connection that are handled or wait to be answered. Others stay in the kernel's
 /// buffer.
 const FRAMES_MAX: usize = 256;
@@ -35,36 +34,43 @@ const STRANGER_MAX: usize = 8;
 const MEMBER_MAX: usize = 64;
 /// The pause after the system refused a new connection, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The shortest time between two warnings about that.
+const WARN_PERIOD: Duration = Duration::from_mins(1);
 /// The maximum number of bytes that are still read from a refused connection.
 const DRAIN_BYTES_MAX: u64 = 1 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// A batch is written when it reaches about this size.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Answers the connections of `listener` until `shutdown` completes. Then every connection is closed. `refused` counts
-/// connections that were not opened, by reason.
+/// Answers at most `connections_max` connections of `listener` at a time, until `shutdown` completes. Then every
+/// connection is closed. `refused` counts connections that were not opened, by reason.
 #[inline(never)]
 pub fn serve(
     listener: TcpListener,
+    connections_max: usize,
     service: Arc<dyn Service>,
     tls: TlsSource,
     refused: IntCounterVec,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, ()> {
     // Boxed, so that it is compiled here and not in the program's crate, which tests do not optimize.
-    Box::pin(accept(listener, service, tls, refused, shutdown))
+    Box::pin(accept(listener, connections_max, service, tls, refused, shutdown))
 }
 
 async fn accept(
     listener: TcpListener,
+    connections_max: usize,
     service: Arc<dyn Service>,
     tls: TlsSource,
     refused: IntCounterVec,
     shutdown: impl Future<Output = ()> + Send,
 ) {
     let refusals = Refusals::new(refused);
-    let strangers = ConnectionLimiter::new(STRANGERS_MAX, STRANGER_MAX);
-    let members = ConnectionLimiter::new(usize::MAX, MEMBER_MAX);
+    // Connections that send nothing must leave room for members, also with few file descriptors.
+    let quarter = connections_max.div_ceil(4);
+    let strangers = ConnectionLimiter::new(STRANGERS_MAX.min(quarter), STRANGER_MAX);
+    let members = ConnectionLimiter::new(usize::MAX, MEMBER_MAX.min(quarter));
+    let mut warned = None;
     let mut connections = JoinSet::new();
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
@@ -77,7 +83,7 @@ async fn accept(
         match accepted {
             Ok((stream, from)) => {
                 let ip = from.ip().to_canonical();
-                let has_room = connections.len() < CONNECTIONS_MAX;
+                let has_room = connections.len() < connections_max;
                 let places = if service.knows(ip) { &members } else { &strangers };
                 match places.take(ip).filter(|_| has_room) {
                     Some(handshake) => {
@@ -93,7 +99,9 @@ async fn accept(
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection");
+                if Tokio::is_due(&mut warned, WARN_PERIOD) {
+                    tracing::warn!("cannot accept a connection of another node: {error}");
+                }
                 sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout};
 
 use super::frame::{self, FRAME_BYTES_MAX, FrameBatch, FrameReader};
 use super::{Lane, Sink, Source, Transport};
+use crate::name_cache::NameCache;
 use crate::security::{self, Connection, TlsSource};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,6 +35,7 @@ const CONNECTIONS_MAX: usize = 256;
 /// Calls other nodes over TCP. All connections are closed when it is dropped, so that no task outlives it.
 pub struct TcpTransport {
     tls: TlsSource,
+    names: Arc<NameCache>,
     /// Runs the connections, whoever calls first.
     runtime: Handle,
     /// The connections of each lane, by address.
@@ -53,7 +55,21 @@ impl Drop for TcpTransport {
 impl TcpTransport {
     /// Its connections run on the current runtime.
     pub fn new(tls: TlsSource) -> Self {
-        Self { tls, runtime: Handle::current(), lanes: Default::default() }
+        Self::with_cache(tls, Arc::default())
+    }
+
+    /// The same with a cache that may already know the host names of other nodes.
+    pub fn with_cache(tls: TlsSource, names: Arc<NameCache>) -> Self {
+        Self { tls, names, runtime: Handle::current(), lanes: Default::default() }
+    }
+
+    fn unopened(&self, address: &str) -> LaneConnection {
+        LaneConnection {
+            address: address.to_owned(),
+            names: Arc::clone(&self.names),
+            state: Mutex::default(),
+            wake: Notify::new(),
+        }
     }
 
     /// The existing connection. A new one if there is none, or if it broke and [`RECONNECT_PAUSE`] is over.
@@ -68,7 +84,7 @@ impl TcpTransport {
             // Addresses change, so a connection that broke may never be used again.
             connections.retain(|_, connection| !connection.may_be_replaced());
         }
-        let connection = Arc::new(LaneConnection { address: address.to_owned(), ..LaneConnection::default() });
+        let connection = Arc::new(self.unopened(address));
         connections.insert(address.to_owned(), Arc::clone(&connection));
         self.runtime.spawn(Arc::clone(&connection).run(lane, self.tls.clone()));
         connection
@@ -83,16 +99,16 @@ impl Transport for TcpTransport {
 
     fn watch(&self, address: &str) -> BoxFuture<'static, io::Error> {
         // Not a lane's connection: after that broke, `RECONNECT_PAUSE` would delay the next attempt.
-        let connection = LaneConnection { address: address.to_owned(), ..LaneConnection::default() };
+        let connection = self.unopened(address);
         let tls = self.tls.clone();
         async move { connection.until_ended(Lane::Control, &tls).await }.boxed()
     }
 }
 
 /// A connection, from before it is open until after it broke. Its task ends when it is closed.
-#[derive(Default)]
 struct LaneConnection {
     address: String,
+    names: Arc<NameCache>,
     state: Mutex<LaneState>,
     /// Wakes the writer: there is something to write, or the connection was closed.
     wake: Notify,
@@ -218,7 +234,7 @@ impl LaneConnection {
 
     async fn talk(&self, lane: Lane, tls: &TlsSource) -> io::Result<()> {
         let opening = async {
-            let stream = TcpStream::connect(&self.address).await?;
+            let stream = TcpStream::connect(&*self.names.resolve_host(&self.address).await?).await?;
             frame::tune(&stream)?;
             security::connect(stream, tls).await
         };

@@ -47,8 +47,14 @@ impl Server {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let (stop, stopped) = oneshot::channel();
-        let task =
-            tokio::spawn(serve(listener, Arc::new(Echo), None, refusals(), Box::pin(async { drop(stopped.await) })));
+        let task = tokio::spawn(serve(
+            listener,
+            1024,
+            Arc::new(Echo),
+            None,
+            refusals(),
+            Box::pin(async { drop(stopped.await) }),
+        ));
         Self { address, stop, task }
     }
 
@@ -85,7 +91,14 @@ impl Service for Numbering {
 async fn frames_of_a_connection_are_begun_in_order() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    tokio::spawn(serve(listener, Arc::new(Numbering::default()), None, refusals(), Box::pin(std::future::pending())));
+    tokio::spawn(serve(
+        listener,
+        1024,
+        Arc::new(Numbering::default()),
+        None,
+        refusals(),
+        Box::pin(std::future::pending()),
+    ));
     let transport = TcpTransport::new(None);
     let answers = join_all((0..8).map(|_| transport.call(&address, Lane::Log, Bytes::new()))).await;
     let numbers: Vec<_> = answers.into_iter().map(|answer| answer.unwrap()[0]).collect();

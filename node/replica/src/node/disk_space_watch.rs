@@ -4,6 +4,8 @@
 //! takes a snapshot, so that it can delete the log before it. Writes that cannot be avoided, such as the entries that a
 //! follower receives, use up the reserve. Once the disk is full they wait (see `storage`), and continue by themselves
 //! when there is space again.
+//!
+//! Each round also checks that the data directory still exists (see `data_loss`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,9 +36,12 @@ impl<P: Platform> Node<P> {
             if is_low != was_low {
                 self.log_disk_space();
             }
-            let refuses = is_low && self.consensus.leadership().is_some() && !self.transfer_to_voter_with_space().await;
-            self.queue.refuse(refuses);
-            if is_low && P::is_due(&mut freed_at, SNAPSHOT_INTERVAL) {
+            let is_lost = self.check_data();
+            let must_not_lead = (is_low || is_lost) && self.consensus.leadership().is_some();
+            let remains_leader = must_not_lead && !self.transfer_to_voter_with_space().await;
+            // Without its data it also refuses if it is elected before the next round.
+            self.queue.refuse(remains_leader || is_lost);
+            if is_low && !is_lost && P::is_due(&mut freed_at, SNAPSHOT_INTERVAL) {
                 self.consensus.free_disk_space().await;
             }
             P::next_round(POLL_INTERVAL).await;

@@ -10,7 +10,7 @@ use quorate_limits::{AccountMemory, PolicyId, ReportIdMemory, Rules, StateMachin
 use quorate_node_network::gossip;
 use quorate_node_platform::Platform;
 use quorate_node_platform::step_times::StepMetric;
-use quorate_node_storage::FLUSH_SECONDS;
+use quorate_node_storage::{DataLoss, FLUSH_SECONDS};
 
 use super::{ClusterStatus, Node};
 use crate::consensus::{APPLY_SECONDS, QUEUE_SECONDS, SNAPSHOT_SECONDS};
@@ -22,6 +22,7 @@ pub const STEPS: [StepMetric; 4] = [QUEUE_SECONDS, FLUSH_SECONDS, APPLY_SECONDS,
 #[derive(Clone, Debug)]
 pub struct Figures {
     pub ready: bool,
+    pub has_outage: bool,
     pub counters: usize,
     pub keys: u64,
     pub counters_max: u64,
@@ -52,6 +53,7 @@ pub struct Figures {
     /// Free bytes on its disk, if known.
     pub free: Option<u64>,
     pub low_disk_space: bool,
+    pub data_loss: Option<DataLoss>,
     pub gossip: gossip::Counts,
     pub status: ClusterStatus,
     pub clock_skew_ns: Option<i64>,
@@ -70,6 +72,7 @@ impl<P: Platform> Node<P> {
             leases,
             leased_requests,
             ready: self.ready().is_ok(),
+            has_outage: self.limiter.has_outage(),
             counters: self.consensus.state().read(StateMachine::counters),
             keys: self.consensus.state().read(StateMachine::keys),
             counters_max: self.counters_max(),
@@ -89,6 +92,7 @@ impl<P: Platform> Node<P> {
             unexpected_outcomes: self.limiter.courier.unexpected.count(),
             free: self.disk_space.free(),
             low_disk_space: self.disk_space.is_low(),
+            data_loss: self.data_loss(),
             gossip: self.consensus.link().gossip.counts(),
             status: self.status(),
             clock_skew_ns: self.clock_skew(),

@@ -33,12 +33,24 @@ impl<P: Platform> Node<P> {
         self.spawn(Arc::clone(&self).keep_session());
         self.spawn(Arc::clone(&self).set_up_cluster());
         self.spawn(Arc::clone(&self).keep_date());
+        self.spawn(Arc::clone(&self).learn_addresses());
         self.catch_up().await;
         self.caught_up.store(true, Ordering::SeqCst);
         if let Err(reason @ NotReady::AwaitsVoters(_)) = self.ready() {
             info!("this node has caught up, but is not ready yet: {reason}");
         } else {
             info!("ready: this node has caught up with its cluster");
+        }
+    }
+
+    /// Until this node has caught up, lets it call the members at the addresses at which they have joined. A follower
+    /// could otherwise not reach its leader while gossip has no contacts.
+    async fn learn_addresses(self: Arc<Self>) {
+        while !self.has_caught_up() {
+            for (id, member) in self.consensus.view().membership.members {
+                self.consensus.link().learn(id, &member.address);
+            }
+            P::next_round(POLL_INTERVAL).await;
         }
     }
 

@@ -2,6 +2,7 @@
 //! these.
 
 mod backup;
+mod data_loss;
 mod date;
 mod disk_space_watch;
 mod feature_level;
@@ -27,7 +28,7 @@ use quorate_node_network::gossip::{Contacts, Datagrams, Gossip, Peer};
 use quorate_node_network::security::GossipKeys;
 use quorate_node_network::transport::Transport;
 use quorate_node_platform::Platform;
-use quorate_node_storage::{Disk, DiskSpace, Identity};
+use quorate_node_storage::{DataLoss, Disk, DiskSpace, Identity};
 
 pub use backup::{Backup, NoBackup, RestoreError};
 pub use figures::{Figures, STEPS};
@@ -84,6 +85,8 @@ pub struct Node<P: Platform> {
     autopilot: Arc<Autopilot<P>>,
     disk: Disk,
     pub disk_space: DiskSpace,
+    /// The result of the last check of the data directory.
+    data_loss: Mutex<Option<DataLoss>>,
     caught_up: AtomicBool,
     draining: AtomicBool,
     /// Why the node ends, once that is known. The first reason counts.
@@ -145,6 +148,7 @@ impl<P: Platform> Node<P> {
             autopilot: Arc::new(autopilot),
             disk: disk.clone(),
             disk_space: DiskSpace::new(disk_reserve),
+            data_loss: Mutex::default(),
             caught_up: AtomicBool::new(false),
             draining: AtomicBool::new(false),
             ending: SetOnce::new(),
@@ -154,6 +158,7 @@ impl<P: Platform> Node<P> {
         node.spawn(Arc::clone(&node.queue).run());
         node.spawn(node.limiter.keep_waiting());
         node.spawn(node.limiter.keep_leases());
+        node.spawn(node.limiter.watch_for_outages());
         node.spawn(Arc::clone(&node.autopilot).run());
         node.spawn(Arc::clone(&node).join());
         node.spawn(Arc::clone(&node).keep_name(transport));

@@ -78,6 +78,7 @@ impl<P: Platform> Node<P> {
                 link.stale.hear(link.run(), self.consensus.view().last, why);
                 Ok(encode(&()))
             }
+            raft if self.cannot_store(raft, &body) => Err(Refusal::DiskFull),
             raft => self.consensus.answer(raft, envelope.from, body).await,
         }
     }

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use quorate_limits::StateMachine;
 use quorate_node_platform::{ClusterId, Platform};
+use quorate_node_storage::DataLoss;
 
 use super::Node;
 use crate::admission::UnavailableReason;
@@ -34,15 +35,20 @@ pub enum NotReady {
          start this node with an empty DATA_DIR to join the other cluster"
     )]
     OtherCluster(ClusterId),
+    #[error("{0}")]
+    DataLost(DataLoss),
 }
 
 impl<P: Platform> Node<P> {
-    /// Succeeds if this node [is a working member](Self::check_member), the policies of its files are in force, and neither
-    /// it nor its cluster waits for a vote that others would count on.
+    /// Succeeds if this node has its data and [is a working member](Self::check_member), the policies of its files are in
+    /// force, and neither it nor its cluster waits for a vote that others would count on.
     ///
     /// # Errors
     /// Why it is not ready.
     pub fn ready(&self) -> Result<(), NotReady> {
+        if let Some(loss) = self.data_loss() {
+            return Err(NotReady::DataLost(loss));
+        }
         self.check_member()?;
         if let Some(voters) = self.consensus.state().read(StateMachine::awaited_voters) {
             return Err(NotReady::AwaitsVoters(voters));

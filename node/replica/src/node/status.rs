@@ -112,7 +112,8 @@ impl<P: Platform> Node<P> {
             revision: self.rules().revision(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level: self.options.tuning.feature_level,
-            low_disk_space: self.disk_space.is_low(),
+            // Checked now, because a leader that asks may have lost its directory at the same moment.
+            low_disk_space: self.disk_space.is_low() || self.disk.volume.loss().is_some(),
             autopilot: self.autopilot.report(),
         }
     }

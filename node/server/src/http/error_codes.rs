@@ -38,9 +38,12 @@ impl HasCode for NotReady {
             Self::Unavailable(reason) => reason.code(),
             Self::Joining(_) => ErrorCode::NotJoined,
             Self::OtherCluster(_) => ErrorCode::OtherCluster,
-            Self::CatchingUp | Self::Draining | Self::Leaving | Self::AwaitsVote | Self::AwaitsVoters(_) => {
-                ErrorCode::NotReady
-            }
+            Self::CatchingUp
+            | Self::Draining
+            | Self::Leaving
+            | Self::AwaitsVote
+            | Self::AwaitsVoters(_)
+            | Self::DataLost(_) => ErrorCode::NotReady,
         }
     }
 }

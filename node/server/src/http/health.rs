@@ -8,9 +8,12 @@ use quorate_api::http::{HealthAnswer, ReadinessAnswer};
 use super::error_codes::HasCode as _;
 use super::{SharedDoors, answer};
 
-/// `GET /health`: succeeds if the process responds. It also reports low disk space, but still succeeds, because a
-/// restart would not help.
+/// `GET /health`: succeeds if the process responds. It also reports lost data and low disk space, but still succeeds,
+/// because a restart would not help.
 pub(super) async fn health(State(doors): SharedDoors) -> Response<Body> {
+    if let Some(loss) = doors.node.data_loss() {
+        return answer::json(StatusCode::OK, &HealthAnswer { status: "ok", warning: Some(loss.to_string()) });
+    }
     let disk = &doors.node.disk_space;
     if disk.is_low() {
         let (free, reserve) = (disk.free().unwrap_or(0), disk.reserve());

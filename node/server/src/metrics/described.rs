@@ -241,6 +241,9 @@ describe! { CLUSTER:
 describe! { NODE:
     /// Commands waiting to be forwarded to the leader or proposed.
     ADMISSION_WAITING = GAUGE "quorate_admission_waiting" [];
+    /// 1 while the cluster has left this node without an answer for more than 3 s. Requests that fail open are then admitted
+    /// immediately.
+    OUTAGE = GAUGE "quorate_outage" [];
     /// Log entries that this node proposed as leader.
     ADMISSION_ENTRIES_TOTAL = COUNTER "quorate_admission_entries_total" [];
     /// Results from the cluster that did not match the request. Each is a bug, and is logged.
@@ -251,6 +254,12 @@ describe! { NODE:
     STORAGE_FREE_BYTES = GAUGE "quorate_storage_free_bytes" [];
     /// 1 while disk space is low: less than `DISK_RESERVE` is free, or writes are waiting for space.
     STORAGE_SHORT_OF_ROOM = GAUGE "quorate_storage_short_of_room" [];
+    /// 1 while the data directory is removed, replaced or unmounted. See
+    /// docs/guides/nodes.md#if-the-data-directory-disappears.
+    STORAGE_DATA_LOST = GAUGE "quorate_storage_data_lost" [];
+    /// Log lines that were dropped, because standard error was not read or could not be written. `kind` is `audit` or
+    /// `other`. See docs/guides/runbook.md#log-lines-are-dropped.
+    LOG_LINES_DROPPED_TOTAL = COUNTER "quorate_log_lines_dropped_total" ["kind"];
     /// Threads that serve clients. See docs/guides/capacity.md#cpu-and-threads.
     CLIENT_THREADS = GAUGE "quorate_client_threads" [];
     /// Always 1. `version` is that of the program.

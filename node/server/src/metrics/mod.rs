@@ -182,8 +182,10 @@ fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
         (described::GOSSIP_PEERS, status.gossip_peers as u64),
         (described::FEATURE_LEVEL, status.feature_level.into()),
         (described::ADMISSION_WAITING, figures.waiting as u64),
+        (described::OUTAGE, figures.has_outage.into()),
         (described::STORAGE_FREE_BYTES, figures.free.unwrap_or(0)),
         (described::STORAGE_SHORT_OF_ROOM, figures.low_disk_space.into()),
+        (described::STORAGE_DATA_LOST, figures.data_loss.is_some().into()),
     ] {
         let gauge = IntGauge::with_opts(metric.opts())?;
         gauge.set(number(value));
@@ -272,6 +274,11 @@ fn totals(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
         packets.with_label_values(&[kind]).inc_by(count);
     }
     families.extend(packets.collect());
+    let dropped_lines = described::LOG_LINES_DROPPED_TOTAL.counters()?;
+    for (kind, count) in quorate_logging::dropped().by_kind() {
+        dropped_lines.with_label_values(&[kind]).inc_by(count);
+    }
+    families.extend(dropped_lines.collect());
     Ok(families)
 }
 

@@ -27,7 +27,7 @@ use self::login::Login;
 use self::memory::MemoryBudget;
 use self::rounds::RespConnection;
 use self::unsupported::{FEATURES, LoggedWarnings, RefusalLog};
-use super::accept::{DrainPhase, Server, until_closing};
+use super::accept::{DrainPhase, Server, WhenFull, until_closing};
 use super::access::Access;
 use super::connections::Bounds;
 use super::listener::{Accepted, Listener};
@@ -103,7 +103,7 @@ impl RespService {
     pub fn start(self, listener: Listener, places: Arc<ConnectionLimiter>) -> Server {
         let (unread, service) = (self.timeouts.unread, Arc::new(self));
         let serve = move |accepted, phases| Arc::clone(&service).serve(accepted, phases);
-        Server::start(listener, places, unread, REFUSAL, serve)
+        Server::start(listener, places, unread, WhenFull::Refuse, REFUSAL, serve)
     }
 
     async fn serve(self: Arc<Self>, accepted: Accepted, mut phases: watch::Receiver<DrainPhase>) {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::SET_BYTES_MAX;
+use quorate_node_network::security::ConnectionLimiter;
 use quorate_node_platform::Tokio;
 use quorate_node_replica::node::{End, Node, on_tokio};
 use quorate_node_replica::peers::travel_time;
@@ -17,7 +18,7 @@ use quorate_node_server::connections::{Bounds, Routes};
 use quorate_node_server::ext_proc::ExternalProcessor;
 use quorate_node_server::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
 use quorate_node_server::metrics::Metrics;
-use quorate_node_server::open_files::reserve_connections;
+use quorate_node_server::open_files::ConnectionBudget;
 use quorate_node_server::{Listener, resp, rls};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
@@ -31,8 +32,10 @@ use crate::traces::Traces;
 pub(super) mod admin_socket;
 mod client_threads;
 mod cluster_log;
+mod former_data;
 mod panics;
 mod policy_files;
+mod saved_addresses;
 mod security;
 mod servers;
 mod signals;
@@ -78,13 +81,16 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let threads = ClientThreads::start(settings.client_threads)
         .map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
     metrics.client_threads.set(threads.handle.metrics().num_workers().try_into().unwrap_or(i64::MAX));
-    let running = RunningNode::start(&settings, &security, raft, discovery).await.map_err(Failure::Failed)?;
+    let budget = ConnectionBudget::reserve(settings.connections_max);
+    let running =
+        RunningNode::start(&settings, &security, raft, budget.peers, discovery).await.map_err(Failure::Failed)?;
     let node = &running.node;
     if let Some(policies) = policies {
         policy_files::await_in_force(node, policies);
     }
     let on_client_threads = threads.handle.enter();
-    let servers = start_servers(&settings, node, metrics, security, ClientPorts { server, admin, grpc, health, resp })?;
+    let ports = ClientPorts { server, admin, grpc, health, resp };
+    let servers = start_servers(&settings, node, metrics, security, ports, budget)?;
     drop(on_client_threads);
     let ended = serve_until_ended(node, &servers, settings.policies.as_deref(), &mut signals, &panics).await;
     let result = end(&settings, running, servers, signals, ended).await;
@@ -109,11 +115,16 @@ fn start_servers(
     metrics: Arc<Metrics>,
     security: Security,
     ports: ClientPorts,
+    budget: ConnectionBudget,
 ) -> Result<Servers, Failure> {
     let loaded_keys = security.loaded_keys();
     let Security { server: server_tls, admin: admin_tls, clients, administrators, .. } = security;
-    let data_bounds = Bounds::of(reserve_connections(settings.connections_max), CHECK_BODY_BYTES_MAX);
-    let data_connections = data_bounds.connection_limiter();
+    let data_bounds = Bounds::of(budget.data, CHECK_BODY_BYTES_MAX);
+    let grpc_bounds = Bounds::grpc().lowered_to(budget.grpc);
+    let [admin_bounds, health_bounds] = [admin_bounds(), Bounds::health()].map(|it| it.lowered_to(budget.internal));
+    let client_connections = ConnectionLimiter::new(budget.clients, usize::MAX);
+    let [data_connections, grpc_connections] =
+        [data_bounds, grpc_bounds].map(|it| client_connections.part(it.connections_max, it.address_connections_max));
     let mut servers = Vec::new();
     if let Some(port) = ports.resp {
         let service = resp::RespService::new(node, &metrics, &clients).map_err(Failure::of)?;
@@ -129,15 +140,14 @@ fn start_servers(
     let data = counted(Routes { shortcut: Shortcut::new(&doors, &clients), ..doors.data_routes(&clients).into() });
     servers.extend([
         data.start_with_limiter(Listener::Tcp(ports.server, server_tls.clone()), data_bounds, data_connections),
-        counted(doors.admin_routes(&administrators).into())
-            .start(Listener::Tcp(ports.admin, admin_tls), admin_bounds()),
-        Routes::from(doors.health_routes()).start(Listener::Tcp(ports.health, None), Bounds::internal(0)),
+        counted(doors.admin_routes(&administrators).into()).start(Listener::Tcp(ports.admin, admin_tls), admin_bounds),
+        Routes::from(doors.health_routes()).start(Listener::Tcp(ports.health, None), health_bounds),
     ]);
-    let grpc = counted(grpc).start(Listener::Tcp(ports.grpc, server_tls), Bounds::grpc());
+    let grpc = counted(grpc).start_with_limiter(Listener::Tcp(ports.grpc, server_tls), grpc_bounds, grpc_connections);
     match admin_socket::bind(&settings.data_dir) {
         Ok(socket) => {
             servers
-                .push(Routes::from(doors.socket_routes(&administrators)).start(Listener::Unix(socket), admin_bounds()));
+                .push(Routes::from(doors.socket_routes(&administrators)).start(Listener::Unix(socket), admin_bounds));
         }
         // It is only a second way to the admin API.
         Err(error) => tracing::warn!("the admin API is not available through a Unix socket: {error}"),
@@ -249,6 +259,7 @@ async fn end(
 /// Replaces this process with a new run of the same program. The sockets, locks and threads of the old run are gone, as
 /// after any restart. Returns only if that fails.
 fn restart() -> Failure {
+    quorate_logging::flush();
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
     // Not by its path, where an upgrade may have put another version.

@@ -7,16 +7,19 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
 use quorate_node_network::gossip::{Contacts as _, DnsContacts, UdpDatagrams, advertise_host};
+use quorate_node_network::name_cache::NameCache;
 use quorate_node_network::transport::{self, TcpTransport};
 use quorate_node_platform::Tokio;
 use quorate_node_replica::built_in_policies::{DefaultLimit, bucket_policy};
 use quorate_node_replica::consensus::Tuning;
 use quorate_node_replica::node::{Node, NodeOptions, on_tokio};
 use quorate_node_storage::{DirectoryLock, Disk, OpenError};
-use tokio::net::{TcpListener, lookup_host};
+use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use super::former_data::StartingNode;
+use super::saved_addresses;
 use super::security::Security;
 use crate::config::Settings;
 
@@ -29,6 +32,8 @@ pub(super) struct RunningNode {
     /// Answers frames of other nodes until [`RunningNode::stop`].
     answering: JoinHandle<()>,
     stop_answering: oneshot::Sender<()>,
+    /// Saves the addresses of DNS names until [`RunningNode::stop`].
+    saving: JoinHandle<()>,
     /// Prevents other processes from using the data folder.
     _lock: DirectoryLock,
 }
@@ -38,25 +43,41 @@ impl RunningNode {
         settings: &Settings,
         security: &Security,
         raft: TcpListener,
+        raft_connections_max: usize,
         discovery: UdpDatagrams,
     ) -> Result<Self, String> {
+        let names = saved_addresses::load(&settings.data_dir);
         let contacts = DnsContacts::new(settings.contacts.clone(), settings.dns_server)
-            .map_err(|error| format!("cannot resolve CLUSTERS: {error}"))?;
-        let options = NodeOptions { gossip_keys: security.gossip_keys.clone(), ..options(settings, &contacts).await? };
+            .map_err(|error| format!("cannot resolve CLUSTERS: {error}"))?
+            .with_cache(Arc::clone(&names));
+        let options =
+            NodeOptions { gossip_keys: security.gossip_keys.clone(), ..options(settings, &contacts, &names).await? };
+        let starting = StartingNode {
+            name: &settings.node_name,
+            data_dir: &settings.data_dir,
+            source: settings.data_dir_source,
+            raft_address: &options.raft_address,
+            has_contacts: !settings.contacts.is_empty(),
+        };
+        starting.check()?;
         let (disk, lock) = open(&settings.data_dir, LOCK_TIMEOUT).await?;
-        let transport = Arc::new(TcpTransport::new(security.peers.clone()));
+        let transport = Arc::new(TcpTransport::with_cache(security.peers.clone(), Arc::clone(&names)));
+        let volume = Arc::clone(&disk.volume);
         let node = on_tokio::start(options, disk, transport, Arc::new(discovery), Arc::new(contacts))
             .await
             .map_err(|error| format!("the node cannot start on {}: {error}", settings.data_dir.display()))?;
         let (stop_answering, stopped) = oneshot::channel();
         let service = on_tokio::service(Arc::clone(&node));
         let (tls, refused) = (security.peers.clone(), security.refused.clone());
-        let answering = tokio::spawn(transport::serve(raft, service, tls, refused, Box::pin(stopped.map(drop))));
-        Ok(Self { node, answering, stop_answering, _lock: lock })
+        let stopped = Box::pin(stopped.map(drop));
+        let answering = tokio::spawn(transport::serve(raft, raft_connections_max, service, tls, refused, stopped));
+        let saving = tokio::spawn(saved_addresses::keep_saved(names, settings.data_dir.clone(), volume));
+        Ok(Self { node, answering, stop_answering, saving, _lock: lock })
     }
 
     /// Stops the node, then releases its data folder.
     pub(super) async fn stop(self) {
+        self.saving.abort();
         on_tokio::stop(&self.node).await;
         drop(self.stop_answering);
         let _ = self.answering.await;
@@ -85,12 +106,13 @@ async fn open(data_dir: &Path, within: Duration) -> Result<(Disk, DirectoryLock)
     }
 }
 
-async fn options(settings: &Settings, contacts: &DnsContacts) -> Result<NodeOptions, String> {
+async fn options(settings: &Settings, contacts: &DnsContacts, names: &Arc<NameCache>) -> Result<NodeOptions, String> {
     let listen = &settings.listen;
     let (host, ip) = if let Some(host) = &settings.advertise_host {
-        (host.clone(), resolve(host, listen.discovery).await?)
+        (host.clone(), resolve(host, listen.raft, names).await?)
     } else {
-        let known = contacts.resolve().await;
+        // A specific address needs no route, and so no wait for DNS.
+        let known = if listen.discovery.ip().is_unspecified() { contacts.resolve().await } else { Vec::new() };
         let ip = advertise_host(listen.discovery.ip(), &settings.contacts, &known)
             .map_err(|error| format!("cannot detect the address at which other nodes reach this one: {error}"))?;
         (ip.to_string(), ip)
@@ -111,12 +133,14 @@ async fn options(settings: &Settings, contacts: &DnsContacts) -> Result<NodeOpti
 }
 
 /// The first address of `host` in the address family of `bound`, or in any family if that is `::`.
-async fn resolve(host: &str, bound: SocketAddr) -> Result<IpAddr, String> {
+async fn resolve(host: &str, bound: SocketAddr, names: &Arc<NameCache>) -> Result<IpAddr, String> {
     let is_every = bound.is_ipv6() && bound.ip().is_unspecified();
-    let mut found = lookup_host((host, bound.port()))
+    let found = names
+        .resolve_host(&host_and_port(host, bound.port()))
         .await
         .map_err(|error| format!("ADVERTISE_HOST {host:?} does not resolve: {error}; set an address"))?;
     found
+        .into_iter()
         .find(|address| is_every || address.is_ipv4() == bound.is_ipv4())
         .map(|address| address.ip().to_canonical())
         .ok_or_else(|| {
@@ -156,7 +180,7 @@ mod tests {
             ("127.0.0.1", "0.0.0.0:1", Ok("127.0.0.1")),
             ("::1", "0.0.0.0:1", Err("\"::1\" has no address of the same IP version as BIND_HOST, 0.0.0.0")),
         ] {
-            let found = resolve(host, bound.parse().unwrap()).await;
+            let found = resolve(host, bound.parse().unwrap(), &Arc::default()).await;
             let expected = expected.map(|ip| ip.parse().unwrap()).map_err(|text| format!("ADVERTISE_HOST {text}"));
             assert_eq!(found, expected);
         }
