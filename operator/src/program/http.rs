@@ -1,5 +1,6 @@
 //! The operator's HTTP port: `/health`, `/ready` and `/metrics`.
 
+use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -10,9 +11,14 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::serve::Listener;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::service::TowerToHyperService;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 use crate::heartbeat::Heartbeats;
 use crate::metrics::Metrics;
@@ -21,6 +27,8 @@ use crate::metrics::Metrics;
 pub type NotReady = Option<String>;
 
 const BACKLOG: i32 = 128;
+/// Enough for probes and scrapers. Clients that stall must not take the file descriptors that the controllers need.
+const CONNECTIONS_MAX: usize = 64;
 
 #[derive(Clone)]
 struct AppState {
@@ -48,12 +56,29 @@ pub fn serve(
         .route("/ready", get(is_ready))
         .route("/metrics", get(metrics_text))
         .with_state(AppState { metrics, ready, heartbeats });
-    tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, routes).await {
-            tracing::error!("stopped serving /health and /metrics: {error}");
-        }
-    });
+    tokio::spawn(accept(listener, routes));
     Ok(bound)
+}
+
+/// At [`CONNECTIONS_MAX`], a new connection closes the oldest one, so that a probe is always answered.
+async fn accept(mut listener: TcpListener, routes: Router) {
+    let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
+    loop {
+        // axum logs errors, and tries again.
+        let (stream, _) = Listener::accept(&mut listener).await;
+        open.retain(|connection| !connection.is_finished());
+        if open.len() == CONNECTIONS_MAX
+            && let Some(oldest) = open.pop_front()
+        {
+            tracing::debug!("the HTTP port has {CONNECTIONS_MAX} connections; closing the oldest");
+            oldest.abort();
+        }
+        let service = TowerToHyperService::new(routes.clone());
+        open.push_back(tokio::spawn(async move {
+            // An error concerns only this client.
+            let _ = Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
+        }));
+    }
 }
 
 /// Binds the address. `::` means all addresses of both families, or all IPv4 addresses on a host without IPv6.
