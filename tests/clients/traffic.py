@@ -22,6 +22,7 @@ class Exchange:
     probe: Json | None = None
     """The body, if it is a probe."""
     is_health_check: bool = False
+    is_settlement: bool = False
     is_answered: bool = False
     role: str | None = None
     resends: int = 0
@@ -34,17 +35,27 @@ def summarize(exchanges: list[Exchange]) -> Json:
     probes = [exchange for exchange in exchanges if exchange.probe is not None]
     bodies = [body for exchange in own for body in exchange.bodies]
     resends = sum(exchange.resends for exchange in own)
-    stays = ((one.role == "leader") == (one.node == next.node) for one, next in itertools.pairwise(own))
+    stays = (
+        (one.role == "leader") == (one.node == next.node)
+        for one, next in itertools.pairwise(own)
+    )
     return {
         "requests": len(own),
-        "at": {**dict.fromkeys([*NAMES, "spare"], 0), **Counter(exchange.node for exchange in own)},
+        "at": {
+            **dict.fromkeys([*NAMES, "spare"], 0),
+            **Counter(exchange.node for exchange in own),
+        },
         "combined": sum(exchange.is_combined for exchange in own),
         "resends": resends,
         "calls": len(bodies) - resends,
         "ids": len({body["id"] for body in bodies if body.get("id")}),
+        "settlements": sum(
+            exchange.is_settlement and exchange.is_answered for exchange in own
+        ),
         "timeoutMs": milliseconds(own[0].timeout) if own else None,
         "answeredByLeader": sum(exchange.role == "leader" for exchange in own),
-        "followsLeader": all(stays) and any(exchange.role == "leader" for exchange in own),
+        "followsLeader": all(stays)
+        and any(exchange.role == "leader" for exchange in own),
         "probes": len(probes),
         "answeredProbes": sum(exchange.is_answered for exchange in probes),
         "probedNodes": len({exchange.node for exchange in probes}),
