@@ -52,6 +52,13 @@ impl std::fmt::Debug for Caller {
     }
 }
 
+impl Drop for Caller {
+    /// Stops the probes, whose tasks outlive the client.
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
 impl Caller {
     /// Sends a request until a node answers. A request that is not repeatable is sent again only if it certainly did
     /// not arrive. All statuses but server errors, such as 409, are answers.

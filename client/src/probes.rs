@@ -2,7 +2,7 @@
 //!
 //! They wait in no queue, and their tasks have no caller's span.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
@@ -37,7 +37,7 @@ pub(crate) async fn ask_overdue(transport: Arc<Transport>, node: Node) {
     transport.nodes.asked(node, started);
 }
 
-/// Watches for outages on behalf of a client that fails open. Its task ends with the suspicion, or when this is dropped.
+/// Watches for outages on behalf of a client that fails open. Its task ends with the suspicion.
 pub(crate) struct Prober {
     pub outage: Outage,
     transport: Arc<Transport>,
@@ -86,17 +86,17 @@ impl Prober {
         if let Ok(runtime) = Handle::try_current()
             && let Some(timer) = self.outage.suspect(domain, Instant::now())
         {
-            runtime.spawn(Self::run(Arc::downgrade(self), timer));
+            runtime.spawn(Arc::clone(self).run(timer));
         }
     }
 
-    async fn run(prober: Weak<Self>, mut timer: Timer) {
+    async fn run(self: Arc<Self>, mut timer: Timer) {
         loop {
             sleep_until(timer.due).await;
-            let Some(prober) = prober.upgrade() else { return };
-            let Some(tick) = prober.outage.tick(timer, Instant::now()) else { return };
+            let Some(tick) = self.outage.tick(timer, Instant::now()) else { return };
             timer = tick.next;
             if let Some(domain) = tick.probe {
+                let prober = Arc::clone(&self);
                 tokio::spawn(async move {
                     if prober.probe(domain).await != Sign::Undecided {
                         prober.outage.end(None);

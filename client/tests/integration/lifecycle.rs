@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use http::StatusCode;
 use parking_lot::Mutex;
-use quorate_client::{Check, Client, Error, Reservation};
+use quorate_client::{Check, Client, Credentials, Error, OnUnavailable, Reservation};
 use quorate_harness::cluster::TIMEOUT;
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::fake_node::FakeNode;
-use crate::{log, warnings_with};
+use crate::{eventually, log, warnings_with};
 
 async fn reserve(client: &Client, node: &mut FakeNode, check: Check) -> Reservation {
     let hold = json!({ "admitted": true, "limits": [], "hold": { "id": "7", "expiresInSeconds": 60 } });
@@ -51,6 +51,23 @@ async fn closed_client_settles_what_is_dropped_and_drain_waits_for_that() {
     let (is_drained, ()) =
         tokio::join!(client.drain(TIMEOUT), async { node.next().await.respond(StatusCode::OK, &settled) });
     assert!(is_drained);
+}
+
+#[tokio::test]
+async fn dropped_client_stops_probing() {
+    let mut node = FakeNode::start("leader").await;
+    // Each probe needs the credentials, so they live as long as the probes.
+    let credentials = Arc::new(Credentials::default());
+    let alive = Arc::downgrade(&credentials);
+    let client = node.builder().credentials(move || Credentials::clone(&credentials));
+    let client = client.on_unavailable(OnUnavailable::Allow).build().unwrap();
+    let fail = async { node.next().await.respond(StatusCode::SERVICE_UNAVAILABLE, &json!({})) };
+    assert!(tokio::join!(client.check("a"), fail).0.unwrap().is_unavailable);
+    let probe = node.next().await;
+    assert_eq!(probe.headers["quorate-probe"], "true");
+    drop(client);
+    probe.respond(StatusCode::SERVICE_UNAVAILABLE, &json!({}));
+    eventually("the probes end", async || (alive.strong_count() == 0).then_some(())).await;
 }
 
 #[tokio::test]
