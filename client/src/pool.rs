@@ -202,7 +202,8 @@ fn pooled(connector: impl Connect + Clone + Send + Sync + 'static) -> Sender {
     Box::new(move |request| client.request(request))
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
     use tokio::net::{UnixListener, UnixStream};
