@@ -48,9 +48,7 @@ class Driver:
             pending = self._pending.pop(result.pop("n"))
             if not pending.cancelled():
                 pending.set_result(result)
-        raise RuntimeError(
-            f"the driver exited with status {await self._process.wait()}; read its standard error"
-        )
+        raise RuntimeError(f"the driver exited with status {await self._process.wait()}; read its standard error")
 
 
 @asynccontextmanager

@@ -18,19 +18,13 @@ def fill(value: Any, variables: dict[str, Any]) -> Any:
         return found
 
     if isinstance(value, dict):
-        return {
-            fill(name, variables): fill(each, variables) for name, each in value.items()
-        }
+        return {fill(name, variables): fill(each, variables) for name, each in value.items()}
     if isinstance(value, list):
         return [fill(each, variables) for each in value]
     if not isinstance(value, str):
         return value
     whole = VARIABLE.fullmatch(value)
-    return (
-        look_up(whole)
-        if whole
-        else VARIABLE.sub(lambda match: str(look_up(match)), value)
-    )
+    return look_up(whole) if whole else VARIABLE.sub(lambda match: str(look_up(match)), value)
 
 
 def is_absent(value: Any) -> bool:
@@ -46,11 +40,7 @@ def differences(expected: Any, actual: Any, path: str = "") -> Iterator[str]:
     elif expected and isinstance(expected, dict) and isinstance(actual, dict):
         for name, each in expected.items():
             yield from differences(each, actual.get(name), f"{path}.{name}")
-    elif (
-        isinstance(expected, list)
-        and isinstance(actual, list)
-        and len(expected) == len(actual)
-    ):
+    elif isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
         for index, pair in enumerate(zip(expected, actual, strict=True)):
             yield from differences(*pair, f"{path}[{index}]")
     elif not matches(expected, actual):
@@ -61,14 +51,8 @@ def matches(expected: Any, actual: Any) -> bool:
     if is_absent(expected):
         return is_absent(actual)
     if isinstance(expected, str) and (bounds := RANGE.fullmatch(expected)):
-        return type(actual) in (int, float) and int(bounds[1]) <= actual <= int(
-            bounds[2]
-        )
-    if (
-        isinstance(expected, str)
-        and expected.startswith("/")
-        and expected.endswith("/")
-    ):
+        return type(actual) in (int, float) and int(bounds[1]) <= actual <= int(bounds[2])
+    if isinstance(expected, str) and expected.startswith("/") and expected.endswith("/"):
         return isinstance(actual, str) and re.search(expected[1:-1], actual) is not None
     return expected == actual and isinstance(expected, bool) == isinstance(actual, bool)
 
@@ -81,8 +65,4 @@ def comparable(value: Any, name: str = "") -> Any:
         return [comparable(each) for each in value]
     if name in ("resetSeconds", "retryAfter", "retry-after") and not is_absent(value):
         return "…"
-    return (
-        re.sub(r"key-[0-9a-f]+|(?<=;t=)\d+|(?<=127\.0\.0\.1:)\d+", "…", value)
-        if isinstance(value, str)
-        else value
-    )
+    return re.sub(r"key-[0-9a-f]+|(?<=;t=)\d+|(?<=127\.0\.0\.1:)\d+", "…", value) if isinstance(value, str) else value

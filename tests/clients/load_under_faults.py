@@ -83,16 +83,12 @@ class Measurement:
 
     def between(self, start: float, end: float = math.inf) -> list[Sample]:
         samples = [sample for sample in self.samples if start <= sample.start < end]
-        assert len(samples) >= RATE / 2, (
-            f"only {len(samples)} checks began between {start:.1f} s and {end:.1f} s"
-        )
+        assert len(samples) >= RATE / 2, f"only {len(samples)} checks began between {start:.1f} s and {end:.1f} s"
         return samples
 
     def undecided_until(self) -> float:
         """Returns when the last check without a decision began, or 0 if that was not after the fault."""
-        return max(
-            [0, *(sample.start for sample in self.samples if sample.outcome != "admit")]
-        )
+        return max([0, *(sample.start for sample in self.samples if sample.outcome != "admit")])
 
 
 def p99(samples: list[Sample]) -> float:
@@ -100,10 +96,7 @@ def p99(samples: list[Sample]) -> float:
 
 
 def await_decision(cluster: Cluster) -> None:
-    check = {
-        "domain": "busy",
-        "descriptors": [[{"key": "client_id", "value": "runner"}]],
-    }
+    check = {"domain": "busy", "descriptors": [[{"key": "client_id", "value": "runner"}]]}
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         for url in cluster.urls:
@@ -138,62 +131,30 @@ async def call(driver: Driver, **fields: object) -> Json:
     return {"n": fields["n"], **result["ok"]}
 
 
-async def apply_load(
-    driver: Driver, client: int, library: str, fault: Fault
-) -> tuple[list[list], Json]:
+async def apply_load(driver: Driver, client: int, library: str, fault: Fault) -> tuple[list[list], Json]:
     """Returns the samples of the checks that can fail open, and what the hook has counted."""
-    after_fault = (
-        FAILOVER_SECONDS if fault in FAILOVERS else OUTAGE_SECONDS + RECOVERY_SECONDS
-    )
+    after_fault = FAILOVER_SECONDS if fault in FAILOVERS else OUTAGE_SECONDS + RECOVERY_SECONDS
     seconds = math.ceil(WARM_UP_SECONDS + USUAL_SECONDS + after_fault)
-    load = {
-        "op": "load",
-        "client": client,
-        "descriptors": [{"client_id": library}],
-        "hits": 1,
-        "seconds": seconds,
-    }
-    rates = (
-        {"busy-open": RATE, "busy": CLOSED_RATE}
-        if fault.policy_fails_open
-        else {"busy": RATE}
-    )
-    loads = await asyncio.gather(
-        *(
-            call(driver, **load, domain=domain, rate=rate)
-            for domain, rate in rates.items()
-        )
-    )
+    load = {"op": "load", "client": client, "descriptors": [{"client_id": library}], "hits": 1, "seconds": seconds}
+    rates = {"busy-open": RATE, "busy": CLOSED_RATE} if fault.policy_fails_open else {"busy": RATE}
+    loads = await asyncio.gather(*(call(driver, **load, domain=domain, rate=rate) for domain, rate in rates.items()))
     return loads[0]["samples"], await call(driver, op="observed", client=client)
 
 
-async def measure(
-    fault: Fault, libraries: list[str], cluster: Cluster
-) -> dict[str, Measurement]:
-    options = {
-        "urls": cluster.urls,
-        "combine": True,
-        "onUnavailable": "error" if fault.policy_fails_open else "allow",
-    }
+async def measure(fault: Fault, libraries: list[str], cluster: Cluster) -> dict[str, Measurement]:
+    options = {"urls": cluster.urls, "combine": True, "onUnavailable": "error" if fault.policy_fails_open else "allow"}
     async with asyncio.timeout(120), AsyncExitStack() as drivers:
         loads = []
         for library in libraries:
             driver = await drivers.enter_async_context(run_driver(library))
             client = await call(driver, op="client", **options, **DEFAULTS[library])
             loads.append(apply_load(driver, client["n"], library, fault))
-        (began, repaired, recovered), *results = await asyncio.gather(
-            asyncio.to_thread(cause, fault, cluster), *loads
-        )
+        (began, repaired, recovered), *results = await asyncio.gather(asyncio.to_thread(cause, fault, cluster), *loads)
     measurements = {}
     for library, (rows, observed) in zip(libraries, results, strict=True):
-        samples = [
-            Sample(start_ms / 1000 - began, latency_ms, outcome)
-            for start_ms, latency_ms, outcome in rows
-        ]
+        samples = [Sample(start_ms / 1000 - began, latency_ms, outcome) for start_ms, latency_ms, outcome in rows]
         title = f"{library}, {fault.name}"
-        measurements[library] = Measurement(
-            title, fault, samples, observed, repaired - began, recovered - began
-        )
+        measurements[library] = Measurement(title, fault, samples, observed, repaired - began, recovered - began)
     return measurements
 
 
@@ -201,25 +162,17 @@ MEASUREMENTS: dict[tuple[Fault, str], Measurement | None] = {}
 
 
 @pytest.fixture
-def run(
-    fault: Fault, library: str, request: pytest.FixtureRequest, tmp_path: Path
-) -> Measurement:
+def run(fault: Fault, library: str, request: pytest.FixtureRequest, tmp_path: Path) -> Measurement:
     """The first test of a fault and group measures for all of their selected tests."""
     if (fault, library) not in MEASUREMENTS:
         selected = {item.callspec.params["library"] for item in request.session.items}
-        libraries = sorted(
-            selected & next(group for group in GROUPS if library in group)
-        )
+        libraries = sorted(selected & next(group for group in GROUPS if library in group))
         MEASUREMENTS.update({(fault, each): None for each in libraries})
         with Cluster(tmp_path, policy_file()) as cluster:
             measured = asyncio.run(measure(fault, libraries, cluster))
-        MEASUREMENTS.update(
-            {(fault, each): measurement for each, measurement in measured.items()}
-        )
+        MEASUREMENTS.update({(fault, each): measurement for each, measurement in measured.items()})
     measurement = MEASUREMENTS[fault, library]
-    assert measurement, (
-        "the load did not run; read the error of the first test with this fault"
-    )
+    assert measurement, "the load did not run; read the error of the first test with this fault"
     # A figure must begin its line, after the progress of pytest.
     print()
     return measurement
@@ -233,29 +186,19 @@ def test_known_outage_delays_no_check(run: Measurement) -> None:
     usual, during = p99(run.between(-USUAL_SECONDS, -0.1)), run.between(5, run.repaired)
     what = f"{run.title}: p99 is usually {usual:.1f} ms and from 5 s after the fault {p99(during):.1f} ms; the rise"
     documented_duration(what, (p99(during) - usual) / 1000, 0.005)
-    assert {
-        sample.outcome for sample in during if sample.start < run.repaired - 0.5
-    } == {"open"}
+    assert {sample.outcome for sample in during if sample.start < run.repaired - 0.5} == {"open"}
 
 
 @pytest.mark.parametrize("fault", OUTAGES, ids=str)
 def test_known_outage_releases_waiting_checks(run: Measurement) -> None:
-    last_end = max(
-        sample.start + sample.latency_ms / 1000 for sample in run.between(1, 3)
-    )
-    documented_duration(
-        f"{run.title}: checks that began 1 to 3 s after the fault have ended after",
-        last_end,
-        5,
-    )
+    last_end = max(sample.start + sample.latency_ms / 1000 for sample in run.between(1, 3))
+    documented_duration(f"{run.title}: checks that began 1 to 3 s after the fault have ended after", last_end, 5)
 
 
 @pytest.mark.parametrize("fault", OUTAGES, ids=str)
 def test_limit_holds_again_after_recovery(run: Measurement) -> None:
     what = f"{run.title}: the nodes decide {run.recovered - run.repaired:.2f} s after the repair, and all checks after"
-    documented_duration(
-        f"{what} a further", max(run.undecided_until() - run.recovered, 0), 3
-    )
+    documented_duration(f"{what} a further", max(run.undecided_until() - run.recovered, 0), 3)
     assert {sample.outcome for sample in run.between(run.recovered + 3)} == {"admit"}
 
 
@@ -275,11 +218,6 @@ def test_only_checks_at_a_failed_leader_are_undecided(run: Measurement) -> None:
 @pytest.mark.parametrize("fault", OUTAGES + FAILOVERS, ids=str)
 def test_hook_has_every_admission_without_a_decision(run: Measurement) -> None:
     admitted = sum(sample.outcome == "open" for sample in run.samples)
-    print(
-        f"figure: {run.title}: {admitted} of {len(run.samples)} checks were admitted without a decision"
-    )
+    print(f"figure: {run.title}: {admitted} of {len(run.samples)} checks were admitted without a decision")
     by_policy = admitted if run.fault.policy_fails_open else 0
-    assert (run.observed["openByClient"], run.observed["openByPolicy"]) == (
-        admitted - by_policy,
-        by_policy,
-    )
+    assert (run.observed["openByClient"], run.observed["openByPolicy"]) == (admitted - by_policy, by_policy)

@@ -36,27 +36,13 @@ class Message:
         head = await stream.readuntil(b"\r\n\r\n")
         lines = (line.partition(":") for line in head.decode().splitlines()[1:])
         headers = {name.lower(): value.strip() for name, _, value in lines}
-        assert "transfer-encoding" not in headers, (
-            f"the relay needs a content-length: {head!r}"
-        )
-        return Message(
-            head,
-            headers,
-            await stream.readexactly(int(headers.get("content-length", 0))),
-        )
+        assert "transfer-encoding" not in headers, f"the relay needs a content-length: {head!r}"
+        return Message(head, headers, await stream.readexactly(int(headers.get("content-length", 0))))
 
     def with_code(self, code: Any) -> "Message":
         """Returns this message with another `code` in each of its errors."""
-        body = re.sub(
-            rb'"code":"\w+"',
-            lambda _: b'"code":' + json.dumps(code).encode(),
-            self.body,
-        )
-        return Message(
-            re.sub(rb"(?i)(?<=content-length: )\d+", b"%d" % len(body), self.head),
-            self.headers,
-            body,
-        )
+        body = re.sub(rb'"code":"\w+"', lambda _: b'"code":' + json.dumps(code).encode(), self.body)
+        return Message(re.sub(rb"(?i)(?<=content-length: )\d+", b"%d" % len(body), self.head), self.headers, body)
 
 
 class Relay:
@@ -92,11 +78,7 @@ class Relay:
         """Returns the URL that leads to a node."""
         if node not in self._node_ports:
             port = free_port()
-            self._node_ports[node], self._nodes[port], self._listeners[port] = (
-                urlsplit(url).port,
-                node,
-                bind(port),
-            )
+            self._node_ports[node], self._nodes[port], self._listeners[port] = urlsplit(url).port, node, bind(port)
             await self.resume(node)
         return f"http://127.0.0.1:{self._ports(node)[0]}"
 
@@ -106,11 +88,7 @@ class Relay:
         for port in ports:
             self._listeners[port].close()
             self._listeners[port] = bind(port)
-        connections = [
-            connection
-            for connection, port in self._connections.items()
-            if port in ports
-        ]
+        connections = [connection for connection, port in self._connections.items() if port in ports]
         for connection in connections:
             connection.cancel()
         await asyncio.gather(*connections)
@@ -119,9 +97,7 @@ class Relay:
         """Accepts connections to a stopped node again."""
         (port,) = self._ports(node)
         self._listeners[port] = await asyncio.start_server(
-            lambda *streams: self._serve(port, *streams),
-            sock=self._listeners[port],
-            backlog=2048,
+            lambda *streams: self._serve(port, *streams), sock=self._listeners[port], backlog=2048
         )
 
     async def close(self) -> None:
@@ -146,23 +122,17 @@ class Relay:
     def _ports(self, *nodes: str) -> list[int]:
         return [port for port, node in self._nodes.items() if node in nodes]
 
-    async def _serve(
-        self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-    ) -> None:
+    async def _serve(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._connections[asyncio.current_task()] = port
         upstreams: dict[str, Streams] = {}
         with suppress(OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
-            while response := await self._exchange(
-                port, await Message.read(reader), upstreams
-            ):
+            while response := await self._exchange(port, await Message.read(reader), upstreams):
                 writer.write(response.head + response.body)
         for each in [writer, *(to_node for _, to_node in upstreams.values())]:
             each.close()
         del self._connections[asyncio.current_task()]
 
-    async def _exchange(
-        self, port: int, request: Message, upstreams: dict[str, Streams]
-    ) -> Message | None:
+    async def _exchange(self, port: int, request: Message, upstreams: dict[str, Streams]) -> Message | None:
         """Returns the node's response, or None if it is lost."""
         body = json.loads(request.body or "{}")
         exchange = self._record(port, request, body)
@@ -172,22 +142,14 @@ class Relay:
         self.notify()
 
         def must_wait() -> bool:
-            is_frozen = node in self.frozen or (
-                exchange.probe is not None and "probes" in self.frozen
-            )
-            return (
-                is_frozen
-                or (is_blocker and self.blocks)
-                or (bool(own) and self.is_holding)
-            )
+            is_frozen = node in self.frozen or (exchange.probe is not None and "probes" in self.frozen)
+            return is_frozen or (is_blocker and self.blocks) or (bool(own) and self.is_holding)
 
         await self.until(lambda: not must_wait())
         if (code := self.refusals.get(node)) and (own or exchange.probe):
             return refusal(code, body)
         if node not in upstreams:
-            upstreams[node] = await asyncio.open_connection(
-                "127.0.0.1", self._node_ports[node]
-            )
+            upstreams[node] = await asyncio.open_connection("127.0.0.1", self._node_ports[node])
         from_node, to_node = upstreams[node]
         to_node.write(request.head + request.body)
         response = await Message.read(from_node)
@@ -201,12 +163,8 @@ class Relay:
                 return None
         exchange.is_answered, exchange.role = True, response.headers.get("quorate-role")
         if b'{"resend":true}' in response.body:
-            replies = zip(
-                body["requests"], json.loads(response.body)["responses"], strict=True
-            )
-            exchange.resends = sum(
-                is_own(check) and "resend" in reply for check, reply in replies
-            )
+            replies = zip(body["requests"], json.loads(response.body)["responses"], strict=True)
+            exchange.resends = sum(is_own(check) and "resend" in reply for check, reply in replies)
         self.notify()
         return response if self.code is None else response.with_code(self.code)
 
@@ -219,15 +177,9 @@ class Relay:
             own = list(filter(is_own, body.get("requests", [body])))
             if own and self.first:
                 (usual_port,) = self._ports(self.first)
-                self._nodes[usual_port], self._nodes[port], self.first = (
-                    self._nodes[port],
-                    self.first,
-                    None,
-                )
+                self._nodes[usual_port], self._nodes[port], self.first = self._nodes[port], self.first, None
             timeout = request.headers.get("quorate-timeout")
-            exchange = Exchange(
-                self._nodes[port], own, is_combined="requests" in body, timeout=timeout
-            )
+            exchange = Exchange(self._nodes[port], own, is_combined="requests" in body, timeout=timeout)
             exchange.is_settlement = b"/settle HTTP/" in request.head
         self.exchanges.append(exchange)
         return exchange
@@ -239,20 +191,11 @@ def is_own(call: Json) -> bool:
 
 def refusal(code: str, request: Json) -> Message:
     """Returns the response of a node that has changed nothing."""
-    status, body = (
-        b"503 Service Unavailable",
-        {"error": "the relay has refused it", "code": code},
-    )
+    status, body = b"503 Service Unavailable", {"error": "the relay has refused it", "code": code}
     if "requests" in request:
-        status, body = (
-            b"200 OK",
-            {"responses": [{"status": 503, "body": body} for _ in request["requests"]]},
-        )
+        status, body = b"200 OK", {"responses": [{"status": 503, "body": body} for _ in request["requests"]]}
     encoded = json.dumps(body).encode()
-    head = (
-        b"HTTP/1.1 %b\r\ncontent-type: application/json\r\ncontent-length: %d\r\n\r\n"
-        % (status, len(encoded))
-    )
+    head = b"HTTP/1.1 %b\r\ncontent-type: application/json\r\ncontent-length: %d\r\n\r\n" % (status, len(encoded))
     return Message(head, {}, encoded)
 
 

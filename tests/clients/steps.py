@@ -15,13 +15,7 @@ from nodes import Nodes
 from relay import BLOCKER, OTHERS, Relay
 from traffic import Exchange, summarize
 
-CLIENT = {
-    "nodes": ["leader"],
-    "timeoutMs": 60_000,
-    "combine": True,
-    "preferLeader": True,
-    "onUnavailable": "error",
-}
+CLIENT = {"nodes": ["leader"], "timeoutMs": 60_000, "combine": True, "preferLeader": True, "onUnavailable": "error"}
 CHARGE = {"domain": "hourly", "descriptors": [{"client_id": "$key"}], "hits": 1}
 DEFAULTS = {
     "check": CHARGE,
@@ -51,21 +45,10 @@ class Run:
     """One run of a case, with its own key, clients and relay. `close` ends it."""
 
     def __init__(
-        self,
-        case: Json,
-        how: str,
-        driver: Driver,
-        nodes: Nodes,
-        fault: Callable[[], Awaitable[None]],
+        self, case: Json, how: str, driver: Driver, nodes: Nodes, fault: Callable[[], Awaitable[None]]
     ) -> None:
         self.results: list[Json] = []
-        self._case, self._how, self._driver, self._nodes, self._fault = (
-            case,
-            how,
-            driver,
-            nodes,
-            fault,
-        )
+        self._case, self._how, self._driver, self._nodes, self._fault = case, how, driver, nodes, fault
         self._relay = Relay()
         self._client: Json = {}
         self._counted = 0
@@ -91,17 +74,11 @@ class Run:
         for number, step in enumerate(self._case["steps"], 1):
             try:
                 kind, self._unmet = next(iter(step)), []
-                await (
-                    self._step_call
-                    if kind in DEFAULTS
-                    else getattr(self, f"_step_{kind}")
-                )(step)
+                await (self._step_call if kind in DEFAULTS else getattr(self, f"_step_{kind}"))(step)
             except BaseException as error:
                 for difference in self._unmet:
                     error.add_note(difference)
-                error.add_note(
-                    f"in step {number}, sent {step.get('how', self._how)}: {json.dumps(step)}"
-                )
+                error.add_note(f"in step {number}, sent {step.get('how', self._how)}: {json.dumps(step)}")
                 raise
         await self._verify_others()
 
@@ -109,16 +86,11 @@ class Run:
         await self._relay.close()
 
     async def _step_client(self, step: Json) -> None:
-        options = fill(
-            {**CLIENT, "combine": self._how != "singly", **step["client"]},
-            self._variables,
-        )
+        options = fill({**CLIENT, "combine": self._how != "singly", **step["client"]}, self._variables)
         urls = [await self._url(node) for node in options.pop("nodes")]
         self._client = {"op": "client", "urls": urls, **options}
         self._variables["open"] = 0
-        self._verify(
-            step.get("expect", {}), await self._driver.start([self._client])[0]
-        )
+        self._verify(step.get("expect", {}), await self._driver.start([self._client])[0])
 
     async def _url(self, node: str) -> str:
         url = self._nodes.urls[node]
@@ -141,9 +113,7 @@ class Run:
             self._count(result)
             if "expect" in step:
                 self._verify(step["expect"], result)
-            was_sent = any(
-                exchange.bodies for exchange in self._relay.exchanges[first:]
-            )
+            was_sent = any(exchange.bodies for exchange in self._relay.exchanges[first:])
             actual = {**flatten(result), "wasSent": was_sent, "sent": self._sent()}
             if self._is_met(wanted, actual):
                 if "as" in step:
@@ -177,22 +147,13 @@ class Run:
         await asyncio.sleep(step["pause"] / 1000)
 
     async def _step_warned(self, step: Json) -> None:
-        words, expected = (
-            fill(step["warned"], self._variables),
-            step.get("lines", "1..1000"),
-        )
+        words, expected = fill(step["warned"], self._variables), step.get("lines", "1..1000")
         while True:
             result = await self._driver.start([{"op": "warnings"}])[0]
             self._verify({}, result)
-            lines = [
-                line
-                for line in result["ok"].get("lines") or []
-                if all(word in line for word in words)
-            ]
+            lines = [line for line in result["ok"].get("lines") or [] if all(word in line for word in words)]
             if lines or expected == 0:
-                assert matches(expected, len(lines)), (
-                    f"expected {expected} of these warnings: {lines}"
-                )
+                assert matches(expected, len(lines)), f"expected {expected} of these warnings: {lines}"
                 return
             await asyncio.sleep(POLL_SECONDS)
 
@@ -225,17 +186,13 @@ class Run:
             case "release":
                 self._relay.release()
             case unknown:
-                raise ValueError(
-                    f"relay: {unknown} is not valid; README.md lists what the relay does"
-                )
+                raise ValueError(f"relay: {unknown} is not valid; README.md lists what the relay does")
 
     async def _step_until(self, step: Json) -> None:
         if step["until"] == "held":
             await self._relay.until(lambda: self._relay.is_holding)
         else:
-            at_least = {
-                name: f"{count}..{sys.maxsize}" for name, count in step["until"].items()
-            }
+            at_least = {name: f"{count}..{sys.maxsize}" for name, count in step["until"].items()}
             await self._relay.until(lambda: self._is_met(at_least, self._sent()))
 
     async def _step_sent(self, step: Json) -> None:
@@ -261,17 +218,11 @@ class Run:
 
     def _call(self, step: Json) -> Json:
         op = next(iter(step))
-        return {
-            "op": op,
-            "client": self._client["n"],
-            **fill({**DEFAULTS[op], **step[op]}, self._variables),
-        }
+        return {"op": op, "client": self._client["n"], **fill({**DEFAULTS[op], **step[op]}, self._variables)}
 
     def _other(self, hits: int, **entries: str) -> Json:
         descriptor = {"client_id": uuid.uuid4().hex, **entries}
-        return self._call(
-            {"check": {"domain": OTHERS, "descriptors": [descriptor], "hits": hits}}
-        )
+        return self._call({"check": {"domain": OTHERS, "descriptors": [descriptor], "hits": hits}})
 
     async def _start(self, calls: list[Json], how: str) -> list[asyncio.Future[Json]]:
         if how in ("singly", "plainly"):
@@ -287,10 +238,7 @@ class Run:
         others = [self._other(each) for each in hits]
         results = self._driver.start([*others[:side], *calls, *others[side:]])
         own = results[side:-side]
-        self._others += [
-            (1, blocker),
-            *zip(hits, results[:side] + results[-side:], strict=True),
-        ]
+        self._others += [(1, blocker), *zip(hits, results[:side] + results[-side:], strict=True)]
         for result in own:
             result.add_done_callback(lambda _: relay.notify())
 
@@ -298,20 +246,14 @@ class Run:
             return [exchange for exchange in relay.exchanges[first:] if exchange.bodies]
 
         def accounted_for() -> int:
-            return sum(len(exchange.bodies) for exchange in arrived()) + sum(
-                map(was_rejected_locally, own)
-            )
+            return sum(len(exchange.bodies) for exchange in arrived()) + sum(map(was_rejected_locally, own))
 
-        await relay.until(
-            lambda: accounted_for() >= len(own) or all(result.done() for result in own)
-        )
+        await relay.until(lambda: accounted_for() >= len(own) or all(result.done() for result in own))
         relay.blocks = False
         relay.notify()
         if how == "combined" and arrived():
             request = arrived()[0]
-            if not request.is_combined or len(request.bodies) + sum(
-                map(was_rejected_locally, own)
-            ) < len(own):
+            if not request.is_combined or len(request.bodies) + sum(map(was_rejected_locally, own)) < len(own):
                 raise NotCombined
         return own
 
@@ -320,28 +262,18 @@ class Run:
             hits, pending = self._others.pop()
             result = await pending
             if not self._case.get("othersMayFail"):
-                self._verify(
-                    {"admitted": True, "remaining": OTHERS_LIMIT - hits},
-                    result,
-                    "another caller's result",
-                )
+                self._verify({"admitted": True, "remaining": OTHERS_LIMIT - hits}, result, "another caller's result")
 
     def _conclude(self, step: Json, name: str | None, result: Json) -> None:
         self.results.append(result)
         self._count(result)
         if name:
-            self._variables[name] = {
-                **self._variables.get(name, {}),
-                **result.get("ok", {}),
-                **result.get("error", {}),
-            }
+            self._variables[name] = {**self._variables.get(name, {}), **result.get("ok", {}), **result.get("error", {})}
         self._verify(step.get("expect", {}), result)
 
     def _count(self, result: Json) -> None:
         decision = result.get("ok", {})
-        self._variables["open"] += bool(
-            decision.get("admitted") and decision.get("unavailable")
-        )
+        self._variables["open"] += bool(decision.get("admitted") and decision.get("unavailable"))
 
     def _is_met(self, wanted: Json, actual: Json) -> bool:
         self._unmet = list(differences(wanted, actual))
@@ -349,9 +281,7 @@ class Run:
 
     def _verify(self, expected: Json, result: Json, what: str = "result") -> None:
         expected = fill(expected, self._variables)
-        alternatives = [
-            {"error": None, **each} for each in expected.get("anyOf", [expected])
-        ]
+        alternatives = [{"error": None, **each} for each in expected.get("anyOf", [expected])]
         wanted = {"anyOf": alternatives} if "anyOf" in expected else alternatives[0]
         found = list(differences(wanted, flatten(result), what))
         assert not found, "\n".join([*found, json.dumps(result)[:2000]])
@@ -372,18 +302,7 @@ def was_rejected_locally(result: asyncio.Future[Json]) -> bool:
 async def tally(pending: list[asyncio.Future[Json]]) -> Json:
     """Returns how many checks were admitted and denied, and the first that was not decided."""
     results = await asyncio.gather(*pending)
-    undecided = [
-        result
-        for result in results
-        if "error" in result or result["ok"].get("unavailable")
-    ]
+    undecided = [result for result in results if "error" in result or result["ok"].get("unavailable")]
     admitted = sum(bool(result.get("ok", {}).get("admitted")) for result in results)
     denied = len(results) - admitted - len(undecided)
-    return {
-        "ok": {
-            "admitted": admitted,
-            "denied": denied,
-            "undecided": len(undecided),
-            "example": undecided[:1],
-        }
-    }
+    return {"ok": {"admitted": admitted, "denied": denied, "undecided": len(undecided), "example": undecided[:1]}}

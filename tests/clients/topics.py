@@ -28,19 +28,13 @@ class Trial:
     library: str
 
     def __str__(self) -> str:
-        return "-".join(
-            [self.topic["name"], re.sub(r"\W+", "_", self.case["name"]), self.library]
-        )
+        return "-".join([self.topic["name"], re.sub(r"\W+", "_", self.case["name"]), self.library])
 
 
 def load_trials() -> list[Trial]:
     paths = sorted(Path(__file__).with_name("cases").glob("*.yaml"))
     topics = [{"name": path.stem, **yaml.safe_load(path.read_text())} for path in paths]
-    topics += [
-        with_release(topic, topic["alsoRelease"])
-        for topic in topics
-        if "alsoRelease" in topic
-    ]
+    topics += [with_release(topic, topic["alsoRelease"]) for topic in topics if "alsoRelease" in topic]
     return [
         Trial(topic, case, library)
         for topic in topics
@@ -53,12 +47,7 @@ def load_trials() -> list[Trial]:
 def with_release(topic: Json, release: str) -> Json:
     """Returns the topic for nodes of an earlier release."""
     cases = [case for case in topic["cases"] if release not in case.get("except", [])]
-    return {
-        **topic,
-        "name": f"{topic['name']}_{release.replace('.', '_')}",
-        "release": release,
-        "cases": cases,
-    }
+    return {**topic, "name": f"{topic['name']}_{release.replace('.', '_')}", "release": release, "cases": cases}
 
 
 class TopicRun:
@@ -95,30 +84,20 @@ class TopicRun:
         turns = asyncio.Semaphore(len(trials) if all_at_once else CONCURRENT_CASES_MAX)
         try:
             async with run_driver(library) as driver:
-                await asyncio.gather(
-                    *(self._run_trial(trial, driver, turns) for trial in trials)
-                )
+                await asyncio.gather(*(self._run_trial(trial, driver, turns) for trial in trials))
         except Exception as error:
             for trial in trials:
                 self._errors.setdefault(trial, error)
                 self._arrive(trial)
 
-    async def _run_trial(
-        self, trial: Trial, driver: Driver, turns: asyncio.Semaphore
-    ) -> None:
+    async def _run_trial(self, trial: Trial, driver: Driver, turns: asyncio.Semaphore) -> None:
         ways = trial.case.get("how", trial.topic.get("how", ["plainly"]))
         try:
             async with turns, asyncio.timeout(CASE_SECONDS_MAX):
-                first, *others = await asyncio.gather(
-                    *(self._results(trial, how, driver) for how in ways)
-                )
+                first, *others = await asyncio.gather(*(self._results(trial, how, driver) for how in ways))
             for other in others:
-                for one, another in zip(
-                    comparable(first), comparable(other), strict=True
-                ):
-                    assert one == another, (
-                        f"{' and '.join(ways)}, the results differ:\n{one}\n{another}"
-                    )
+                for one, another in zip(comparable(first), comparable(other), strict=True):
+                    assert one == another, f"{' and '.join(ways)}, the results differ:\n{one}\n{another}"
             self._errors[trial] = None
         except Exception as error:
             self._errors[trial] = error
@@ -140,6 +119,4 @@ class TopicRun:
                 last = error
             finally:
                 await run.close()
-        raise AssertionError(
-            f"the library did not combine the checks in any of {RUNS_MAX} runs"
-        ) from last
+        raise AssertionError(f"the library did not combine the checks in any of {RUNS_MAX} runs") from last

@@ -35,27 +35,18 @@ def summarize(exchanges: list[Exchange]) -> Json:
     probes = [exchange for exchange in exchanges if exchange.probe is not None]
     bodies = [body for exchange in own for body in exchange.bodies]
     resends = sum(exchange.resends for exchange in own)
-    stays = (
-        (one.role == "leader") == (one.node == next.node)
-        for one, next in itertools.pairwise(own)
-    )
+    stays = ((one.role == "leader") == (one.node == next.node) for one, next in itertools.pairwise(own))
     return {
         "requests": len(own),
-        "at": {
-            **dict.fromkeys([*NAMES, "spare"], 0),
-            **Counter(exchange.node for exchange in own),
-        },
+        "at": {**dict.fromkeys([*NAMES, "spare"], 0), **Counter(exchange.node for exchange in own)},
         "combined": sum(exchange.is_combined for exchange in own),
         "resends": resends,
         "calls": len(bodies) - resends,
         "ids": len({body["id"] for body in bodies if body.get("id")}),
-        "settlements": sum(
-            exchange.is_settlement and exchange.is_answered for exchange in own
-        ),
+        "settlements": sum(exchange.is_settlement and exchange.is_answered for exchange in own),
         "timeoutMs": milliseconds(own[0].timeout) if own else None,
         "answeredByLeader": sum(exchange.role == "leader" for exchange in own),
-        "followsLeader": all(stays)
-        and any(exchange.role == "leader" for exchange in own),
+        "followsLeader": all(stays) and any(exchange.role == "leader" for exchange in own),
         "probes": len(probes),
         "answeredProbes": sum(exchange.is_answered for exchange in probes),
         "probedNodes": len({exchange.node for exchange in probes}),
