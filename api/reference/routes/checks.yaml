@@ -75,11 +75,22 @@ paths:
 
         * meets a change of policies, overrides or period, or needs quota that other nodes have [leased](../policies.md#consistency);
         * has more than about 400 counters, or follows checks that have about 13,000 together;
-        * arrives while the node cannot decide it yet, or the leader's disk is full.
+        * arrives while the node cannot decide it yet, or the leader's disk is full;
+        * fails closed while the leader does not answer, and another check of the request fails open.
 
         If the request as a whole gets a 4xx status, nothing was charged. The header `Idempotency-Key` gets 400.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
+      - name: Quorate-Timeout
+        in: header
+        description: How long the node waits for a decision, such as `500ms`. It waits at least 50 ms and at most 3 s.
+        schema: {type: string}
+      - name: Quorate-Probe
+        in: header
+        description: >-
+          With `true`, the node ignores the body, and answers 200 if the cluster can decide requests, or else 503. It charges and
+          counts nothing. Client libraries find the end of an outage this way.
+        schema: {type: string}
       requestBody:
         required: true
         content:

@@ -432,14 +432,17 @@ impl ObservedService {
 
     /// Such a stream lasts as long as a response, so the bounds for bodies do not apply. The service has its own.
     async fn process(&self, processor: &Arc<ExternalProcessor>, request: hyper::Request<Incoming>) -> Response<Body> {
-        let Some(memory) = self.responses.reserve_head() else { return processor.refuse_overloaded(request).await };
+        let Some(memory) = self.responses.reserve_head(|| true) else {
+            return processor.refuse_overloaded(request).await;
+        };
         ResponseBody::wrap(processor.answer(request, &self.origin).await, &self.activity.unread, memory)
     }
 
     async fn route(&self, request: hyper::Request<Incoming>) -> Result<Response<Body>, Infallible> {
-        let Some(mut response_memory) = self.responses.reserve_head() else { return Ok(too_many_unread()) };
-        let held = HeldBytes::none_of(&self.bodies, &self.free_body_bytes);
         let only_reads = request.method().is_safe();
+        let is_urgent = || !only_reads || http::is_urgent_read(request.uri().path());
+        let Some(mut response_memory) = self.responses.reserve_head(is_urgent) else { return Ok(too_many_unread()) };
+        let held = HeldBytes::none_of(&self.bodies, &self.free_body_bytes);
         let mut request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
         let mut response = if let Some((doors, sender)) = self.shortcut.for_check(&request, &self.origin) {
             Box::pin(answer_check(doors, sender, request)).await

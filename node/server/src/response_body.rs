@@ -21,17 +21,23 @@ const HEAD_KIB: u32 = 2;
 const PIECE_BYTES: usize = 16 << 10;
 
 /// The memory for the responses on one port, as a semaphore with a permit for each KiB.
-pub(super) struct ResponseBudget(Arc<Semaphore>);
+pub(super) struct ResponseBudget {
+    shared: Arc<Semaphore>,
+    /// An eighth more, so that slow readers of lists and metrics stop no decision.
+    for_urgent: Arc<Semaphore>,
+}
 
 impl ResponseBudget {
     pub fn new(bytes_max: usize) -> Self {
-        Self(Arc::new(Semaphore::new((bytes_max / 1024).min(Semaphore::MAX_PERMITS))))
+        let kib = (bytes_max / 1024).min(Semaphore::MAX_PERMITS);
+        Self { shared: Arc::new(Semaphore::new(kib)), for_urgent: Arc::new(Semaphore::new(kib / 8)) }
     }
 
     /// Reserves the memory for the head of a response, before its request is processed. `None` if too many responses
     /// are unread.
-    pub fn reserve_head(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.0).try_acquire_many_owned(HEAD_KIB).ok()
+    pub fn reserve_head(&self, is_urgent: impl FnOnce() -> bool) -> Option<OwnedSemaphorePermit> {
+        let reserve = |budget: &Arc<Semaphore>| Arc::clone(budget).try_acquire_many_owned(HEAD_KIB).ok();
+        reserve(&self.shared).or_else(|| is_urgent().then(|| reserve(&self.for_urgent))?)
     }
 
     /// Adds the memory for a body of this length to `held`. Returns false if there is too little.
@@ -177,11 +183,12 @@ mod tests {
         let budget = ResponseBudget::new(10 << 10);
         let stream = futures::stream::iter([Ok::<_, axum::Error>(vec![0; 20 << 10])]);
         let response = Response::new(Body::from_stream(stream));
-        let mut body = ResponseBody::wrap(response, &Arc::default(), budget.reserve_head().unwrap()).into_body();
+        let mut body =
+            ResponseBody::wrap(response, &Arc::default(), budget.reserve_head(|| false).unwrap()).into_body();
         let piece = body.frame().await;
         drop(body);
-        assert!(budget.reserve_head().is_none());
+        assert!(budget.reserve_head(|| false).is_none());
         drop(piece);
-        assert_eq!(budget.0.available_permits(), 10);
+        assert_eq!(budget.shared.available_permits(), 10);
     }
 }

@@ -83,7 +83,7 @@ async fn two_of_three_disks_lost_the_survivor_starts_a_cluster_with_all_it_had()
     is_unready_because(survivor, "waits for 3 voters").await;
     lagging.start();
     cluster.wait_until_ready().await;
-    assert!(leader.log().contains("is not ready yet: the restored cluster waits for 3 voters"), "{}", leader.log());
+    leader.wait_for_log("is not ready yet: the restored cluster waits for 3 voters").await;
     assert_ne!(cluster_id(lagging).await, old_id);
     assert_eq!(charge(lagging, "paid-a", 1).await, 92);
     let held: Value = survivor.client().get("/v1/locks/held").await.unwrap().json();

@@ -9,8 +9,7 @@ async fn expect_threads(builder: ClusterBuilder, expected: u64, reason: &str) {
     let cluster = builder.start().await;
     let node = cluster.node(0);
     assert_eq!(node.client().metric("quorate_client_threads").await.unwrap(), expected);
-    let log = node.log();
-    assert!(log.contains(&format!("client threads: {expected}, because {reason}")), "{log}");
+    node.wait_for_log(&format!("client threads: {expected}, because {reason}")).await;
     // Threads for blocking work, such as that scrape, have the same name and stay for 10 s.
     eventually(TIMEOUT, "the process has these threads, and few for blocking work", async || {
         let tasks = fs::read_dir(format!("/proc/{}/task", node.pid())).unwrap();

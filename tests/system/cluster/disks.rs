@@ -110,7 +110,7 @@ async fn follower_without_entries_it_acknowledged_is_refused_by_the_leader() {
     let error = startup_error(follower).await;
     assert!(error.contains("this node had acknowledged the log up to entry"), "{error}");
     assert!(error.contains("start it with an empty DATA_DIR"), "{error}");
-    assert!(others[0].log().contains("its data is an older copy"), "{}", others[0].log());
+    others[0].wait_for_log("its data is an older copy").await;
     let refused_frames = others[0].client().metric("quorate_raft_older_disk_frames_total").await.unwrap();
     assert!(refused_frames > 0);
     assert_eq!(admitted(&others, 10).await, 3, "2 of 5 were used");

@@ -51,7 +51,7 @@ async fn nodes_of_a_name_with_an_underscore_restart_while_dns_fails_or_hangs() {
         restart_with(&cluster, server).await;
         wait_for_gossip(&cluster).await;
     }
-    assert!(cluster.node(0).log().contains("a name no longer resolves"));
+    cluster.node(0).wait_for_log("a name no longer resolves").await;
 
     // A data directory of 0.4 has only the addresses at which the members have joined.
     for node in cluster.nodes() {

@@ -48,7 +48,7 @@ async fn strangers_are_refused_by_a_secured_cluster_and_counted() {
     let _ = stranger.read_to_end(&mut answer).await;
     assert_eq!(answer, b"");
     assert_eq!(refused(node, "plain").await, 1);
-    assert!(node.log().contains("the connection is not encrypted, but must be"), "{}", node.log());
+    node.wait_for_log("the connection is not encrypted, but must be").await;
 
     // A packet that would be valid without keys, one that is too long, and noise.
     let udp = UdpSocket::bind((cluster.spare_address(200), 0)).await.unwrap();
@@ -224,8 +224,8 @@ async fn tokens_decide_who_may_do_what_and_a_revoked_one_ends_within_seconds() {
     })
     .await;
     documented_duration("a revoked token still works for", revoked.elapsed(), Duration::from_secs(3));
-    let log = node.log();
-    assert!(log.contains("DELETE /v1/policies/a/b") && log.contains("boss"), "{log}");
+    let log = node.wait_for_log("DELETE /v1/policies/a/b").await;
+    assert!(log.contains("boss"), "{log}");
     assert!([&shop, &boss].iter().all(|token| !log.contains(token.as_str())), "no token is in the log");
     // The socket needs none.
     let socket = format!("unix:{}", node.data_dir().join("admin.sock").display());
@@ -325,8 +325,7 @@ async fn text_of_a_client_is_never_a_line_of_a_log_a_metric_or_a_header() {
 
     let metrics = data.get("/metrics").await.unwrap().text();
     assert!(metrics.contains("injected"), "the name is a label: {metrics}");
-    let log = node.log();
-    assert!(log.contains("injected"), "the change is logged: {log}");
+    let log = node.wait_for_log("injected").await;
     for text in [metrics, log] {
         assert!(!text.lines().any(|line| line.starts_with("injected")), "{text}");
     }

@@ -114,7 +114,7 @@ async fn unknown_or_unsupported_binding_refuses_and_a_deleted_one_admits() {
     refused_with("a", "there is no binding").await;
     put_binding(&cluster, "  - {key: org, from: Claim, name: org}\n").await;
     refused_with("a", "the key org").await;
-    assert!(cluster.node(0).log().contains("the key org"), "nginx does not show the message");
+    cluster.node(0).wait_for_log("the key org").await;
     put_binding(&cluster, "  costs: [{unit: tokens, reserve: 1, from: ResponseHeader, name: X-Tokens}]\n").await;
     refused_with("a", "has costs").await;
     put_binding(&cluster, "").await;
@@ -205,5 +205,5 @@ async fn both_gateways_charge_a_constant_cost_by_a_digest_and_a_dropped_header_i
         assert_eq!(client.get("/").await.unwrap().status, status, "{key}");
     }
     assert_eq!(missing().await - before, 4, "neither recipe forwards it");
-    assert!(cluster.node(0).log().contains("nginx drops names with an underscore"));
+    cluster.node(0).wait_for_log("nginx drops names with an underscore").await;
 }

@@ -27,11 +27,15 @@ const INTERVAL: Duration = Duration::from_millis(1);
 /// The shortest time that a recipe gives a node for a decision.
 const DEADLINE: Duration = Duration::from_millis(1950);
 
-/// Starts the gateway of a recipe in front of some nodes.
-async fn start(recipe: &str, cluster: &Cluster, number: u8, backend: &Backend, nodes: &[Node]) -> Gateway {
-    // Each request in flight takes files here, and in the gateway, which inherits this.
+/// Each request in flight takes files here, and in the gateway, which inherits this.
+pub(super) fn allow_many_files() {
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+}
+
+/// Starts the gateway of a recipe in front of some nodes.
+async fn start(recipe: &str, cluster: &Cluster, number: u8, backend: &Backend, nodes: &[Node]) -> Gateway {
+    allow_many_files();
     let data: Vec<_> = nodes.iter().map(Node::data).collect();
     let grpc: Vec<_> = nodes.iter().map(Node::grpc).collect();
     let patient =

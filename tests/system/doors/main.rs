@@ -7,6 +7,7 @@ mod apis;
 mod binding_authorize;
 mod envoy;
 mod ext_proc;
+mod fail_open;
 mod failover;
 mod k6;
 mod nginx;

@@ -13,6 +13,7 @@ mod known_denials;
 mod leases;
 mod limiter;
 mod locks;
+mod outage;
 mod override_change;
 mod pipeline;
 mod policy_change;

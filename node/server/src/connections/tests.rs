@@ -30,6 +30,7 @@ async fn started(bounds: Bounds) -> (Server, SocketAddr, Arc<Notify>) {
     };
     let routes = Router::new()
         .route("/", get(|| async { "fast" }))
+        .route("/health", get(|| async {}))
         .route("/slow", get(slow))
         .route("/post", post(|| async {}))
         .route("/hold", post(until_released))
@@ -297,6 +298,20 @@ async fn unread_responses_use_up_the_budget_the_next_request_is_refused() {
     drop((sender, unread));
     // Their memory is free again when the connection has ended.
     while !posted(address, "/echo", 1).await.starts_with("HTTP/1.1 200 ") {}
+}
+
+#[tokio::test]
+async fn unread_responses_to_reads_stop_no_decision_and_no_probe() {
+    let (_server, address, _) = started(Bounds { responses_bytes_max: 64 << 10, ..Bounds::default() }).await;
+    let (mut sender, _connection) = client_that_reads_nothing(address).await;
+    let mut unread = Vec::new();
+    for _ in 0..32 {
+        unread.push(sender.send_request(request("/")).await.unwrap());
+    }
+    assert_eq!(sender.send_request(request("/")).await.unwrap().status(), StatusCode::SERVICE_UNAVAILABLE);
+    assert!(posted(address, "/echo", 1).await.starts_with("HTTP/1.1 200 "));
+    let (mut prober, _connection) = client1(address).await;
+    assert_eq!(prober.send_request(request("/health")).await.unwrap().status(), StatusCode::OK);
 }
 
 #[tokio::test]

@@ -1,76 +1,100 @@
 //! `POST /v1/check`: accepts any domain, descriptors and hits, for one request or a batch of up to 1000.
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
-use quorate_api::http::{CheckBody, CheckRequest, ErrorBody, PlainChecks};
+use quorate_api::http::{CheckAnswer, CheckBody, CheckRequest, ErrorBody, PlainChecks};
 use quorate_limits::{OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::batch_results::BatchResults;
+use super::check_headers::CheckHeaders;
 use super::check_json::{Granted, allowed, bounded, is_valid, respond, status_of, undecided, write_answer};
 use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
-use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, combined, holds};
+use super::{CHECK_BODY_BYTES_MAX, Doors, SharedDoors, answer, combined, holds};
 use crate::access::Sender;
 use crate::half_close::Connection;
 
 pub(super) async fn check(
     State(doors): SharedDoors,
     sender: Sender,
-    key: IdempotencyKey,
+    headers: CheckHeaders,
     BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
 ) -> Response<Body> {
-    doors.with_role(check_any(&doors, &sender, key, &body).await)
+    doors.with_role(check_any(&doors, &sender, headers, &body).await)
 }
 
-async fn check_any(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
+async fn check_any(doors: &Doors, sender: &Sender, headers: CheckHeaders, body: &[u8]) -> HandlerResult {
+    let CheckHeaders { key, deadline, is_probe } = headers;
+    let deadline = deadline.ok_or_else(|| bad_request(CheckHeaders::INVALID_TIMEOUT))?;
+    if is_probe {
+        return Ok(Box::pin(probe(doors, deadline)).await);
+    }
     // Refusals are left to the general way below.
     let is_valid = |request: &Request| is_valid(sender, request);
     match PlainChecks::read(body) {
         Some(PlainChecks::One(request)) if !key.is_present() && is_valid(&request) => {
-            return Ok(decide_one(doors, &request).await);
+            return Ok(decide_one(doors, &request, deadline).await);
         }
         Some(PlainChecks::Batch(requests)) if requests.iter().all(is_valid) => {
-            return Ok(decide_batch(doors, &requests).await);
+            return Ok(decide_batch(doors, &requests, deadline).await);
         }
         _ => {}
     }
     // Boxed, so that the future of a plain check stays small.
-    Box::pin(check_parsed(doors, sender, key, body)).await
+    Box::pin(check_parsed(doors, sender, key, body, deadline)).await
 }
 
-async fn check_parsed(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
-    match CheckRequest::parse(body).map_err(bad_request)? {
-        CheckRequest::One(check) => check_one(doors, sender, key.add_to(check)).await,
-        CheckRequest::Batch { checks } => check_batch(doors, sender, checks).await,
-        CheckRequest::Combined(_) if key.is_present() => {
-            Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
+/// Answers as if no policy matched, and counts no decision.
+async fn probe(doors: &Doors, deadline: Duration) -> Response<Body> {
+    match doors.node.limiter().probe(deadline).await {
+        Ok(()) => {
+            answer::json(StatusCode::OK, &CheckAnswer { unavailable: false, ..allowed(doors.node.rules().revision()) })
         }
-        CheckRequest::Combined(bodies) => Ok(combined::check(doors, sender, bodies).await),
+        Err(reason) => answer::unavailable(reason),
     }
 }
 
-async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerResult {
+async fn check_parsed(
+    doors: &Doors,
+    sender: &Sender,
+    key: IdempotencyKey,
+    body: &[u8],
+    deadline: Duration,
+) -> HandlerResult {
+    match CheckRequest::parse(body).map_err(bad_request)? {
+        CheckRequest::One(check) => check_one(doors, sender, key.add_to(check), deadline).await,
+        CheckRequest::Batch { checks } => check_batch(doors, sender, checks, deadline).await,
+        CheckRequest::Combined(_) if key.is_present() => {
+            Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
+        }
+        CheckRequest::Combined(bodies) => Ok(combined::check(doors, sender, bodies, deadline).await),
+    }
+}
+
+async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody, deadline: Duration) -> HandlerResult {
     if let Err(denied) = sender.check_domain(&check.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }
     if check.partial || check.id.is_some() {
-        return holds::attempt(doors, sender, &Connection::unwatched(), check, None).await;
+        return holds::attempt(doors, sender, &Connection::unwatched(), check, None, deadline).await;
     }
-    Ok(decide_one(doors, &bounded(check).map_err(bad_request)?).await)
+    Ok(decide_one(doors, &bounded(check).map_err(bad_request)?, deadline).await)
 }
 
-async fn decide_one(doors: &Doors, request: &Request) -> Response<Body> {
-    match doors.callers.decide(request, DECISION_DEADLINE).await {
+async fn decide_one(doors: &Doors, request: &Request, deadline: Duration) -> Response<Body> {
+    match doors.callers.decide(request, deadline).await {
         Ok(verdict) => respond(status_of(&verdict), request, &verdict, &Granted::default()),
         Err(unavailable) => undecided(&unavailable, doors.node.rules().revision()),
     }
 }
 
-async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>) -> HandlerResult {
+async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>, deadline: Duration) -> HandlerResult {
     if let Err(denied) = checks.iter().try_for_each(|check| sender.check_domain(&check.domain)) {
         return Ok(refuse(&denied, Callers::Clients));
     }
@@ -84,10 +108,10 @@ async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>) -> 
         }
         requests.push(bounded(check).map_err(|error| bad_request(format!("checks[{i}].{error}")))?);
     }
-    Ok(decide_batch(doors, &requests).await)
+    Ok(decide_batch(doors, &requests, deadline).await)
 }
 
-async fn decide_batch(doors: &Doors, requests: &[Request]) -> Response<Body> {
+async fn decide_batch(doors: &Doors, requests: &[Request], deadline: Duration) -> Response<Body> {
     let (mut results, mut too_large) = (BatchResults::with_capacity(requests.len()), vec![]);
     let write = |at: usize, decision: &Result<Verdict, Unavailable>| {
         results.add(at, |json| match decision {
@@ -101,7 +125,7 @@ async fn decide_batch(doors: &Doors, requests: &[Request]) -> Response<Body> {
             too_large.push(*reason);
         }
     };
-    doors.callers.decide_all(requests, DECISION_DEADLINE, write).await;
+    doors.callers.decide_all(requests, deadline, write).await;
     match too_large.first() {
         // None of these was sent to the cluster.
         Some(reason) if too_large.len() == requests.len() => answer::unavailable(*reason),

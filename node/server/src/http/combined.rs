@@ -2,7 +2,7 @@
 //!
 //! Each response is made by the code for a single check and then embedded, so that the two cannot differ.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
@@ -15,12 +15,12 @@ use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{CombinedCheck, TimeSlice};
 use quorate_node_replica::span::{Span, in_span};
 
+use super::Doors;
 use super::answer::{self, bad_request};
 use super::check_json::{ANSWER_BYTES_USUAL, bounded, is_valid};
 use super::guard::{Callers, refuse};
 use super::holds::{Asked, request_key, respond_to_attempt};
 use super::json_writer::JsonWriter;
-use super::{DECISION_DEADLINE, Doors};
 use crate::access::Sender;
 
 /// A check with one entry.
@@ -28,7 +28,7 @@ const CHECK_BYTES_USUAL: usize = 80;
 /// The response to a check with one limit.
 const RESPONSE_BYTES_USUAL: usize = 384;
 
-pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>) -> Response<Body> {
+pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>, deadline: Duration) -> Response<Body> {
     let (since, rules, mut slice) = (Instant::now(), doors.node.rules(), TimeSlice::<Tokio>::begin());
     let (mut checks, mut refusals) = (Vec::with_capacity(bodies.len()), Vec::with_capacity(bodies.len()));
     for body in bodies {
@@ -37,7 +37,7 @@ pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>)
             slice.yield_if_over().await;
         }
     }
-    let results = doors.node.limiter().decide_combined(&checks, DECISION_DEADLINE);
+    let results = doors.node.limiter().decide_combined(&checks, deadline);
     let mut results = checks.iter().zip(in_span(Span::step("admission"), results).await);
     let mut body = Vec::with_capacity(refusals.len() * RESPONSE_BYTES_USUAL);
     let mut json = JsonWriter(&mut body);

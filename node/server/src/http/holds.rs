@@ -74,7 +74,8 @@ async fn reserve(
     if check.hits < 0 || (check.hits == 0 && check.costs.is_empty()) {
         return Err(bad_request(format!("hits: {} cannot be reserved; give 1 or more", check.hits)));
     }
-    Ok(doors.with_role(attempt(&doors, &sender, &connection, key.add_to(check), Some(options)).await))
+    Ok(doors
+        .with_role(attempt(&doors, &sender, &connection, key.add_to(check), Some(options), DECISION_DEADLINE).await))
 }
 
 /// The reservation for a request, within its bounds.
@@ -118,6 +119,7 @@ pub(super) async fn attempt(
     connection: &Connection,
     check: CheckBody,
     hold: Option<HoldOptions>,
+    deadline: StdDuration,
 ) -> HandlerResult {
     let since = Instant::now();
     let rules = doors.node.rules();
@@ -128,7 +130,7 @@ pub(super) async fn attempt(
     let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;
     let wait = reservation.as_ref().map_or(StdDuration::ZERO, |reservation| reservation.wait);
     let options = AttemptOptions { is_partial, key, reservation };
-    let outcome = doors.node.limiter().attempt(&request, options, DECISION_DEADLINE);
+    let outcome = doors.node.limiter().attempt(&request, options, deadline);
     let outcome = match connection.wait_for(wait, outcome).await {
         Ok(outcome) => outcome,
         Err(closed) => return Ok(closed.into_response()),

@@ -36,6 +36,7 @@ mod batch_results;
 mod bindings;
 mod bucket;
 mod check;
+mod check_headers;
 mod check_json;
 mod cluster;
 mod combined;
@@ -83,6 +84,13 @@ pub(super) use shortcut::answer_check;
 
 /// The default deadline of a decision.
 pub const DECISION_DEADLINE: Duration = Duration::from_secs(3);
+
+/// Whether a `GET` of this path is a probe or a decision.
+pub(super) fn is_urgent_read(path: &str) -> bool {
+    matches!(path, "/health" | "/ready" | "/rate/check" | "/example")
+        || path.starts_with("/v1/authorize")
+        || authorize::has_shortcut(path)
+}
 /// How long a change of policies or members waits to take effect.
 pub const CHANGE_DEADLINE: Duration = Duration::from_secs(10);
 /// The maximum size of a body on the data port, in bytes, except for `POST /v1/check`.

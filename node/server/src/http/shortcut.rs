@@ -13,8 +13,8 @@ use futures::future::BoxFuture;
 use quorate_node_network::security::Role;
 
 use super::answer::read;
+use super::check_headers::CheckHeaders;
 use super::guard::Callers;
-use super::idempotency_key::IdempotencyKey;
 use super::{Doors, authorize, check, rate};
 use crate::access::{Access, Origin, Sender};
 
@@ -71,9 +71,9 @@ where
     B: HttpBody<Data = Bytes> + Send,
     B::Error: Into<BoxError>,
 {
-    let key = IdempotencyKey::of(request.headers());
+    let headers = CheckHeaders::of(request.headers());
     match read(request.into_body()).await {
-        Ok(body) => check::check(State(Arc::clone(doors)), sender, key, body).await,
+        Ok(body) => check::check(State(Arc::clone(doors)), sender, headers, body).await,
         Err(refusal) => refusal,
     }
 }

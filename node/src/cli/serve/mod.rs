@@ -9,6 +9,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{Fuse, FusedFuture as _, FutureExt as _};
 use quorate_api::SET_BYTES_MAX;
 use quorate_node_network::security::ConnectionLimiter;
 use quorate_node_platform::Tokio;
@@ -175,12 +176,30 @@ async fn serve_until_ended(
     let mut proposing = policies.map(|path| policy_files::propose(node, path));
     let mut stays = true;
     let mut cluster_log = std::pin::pin!(cluster_log::follow(node));
+    let (mut checking, mut wants_reload) = (Fuse::terminated(), false);
     loop {
+        // On one other thread, so that files that hang cannot keep the node from stopping.
+        if let Some(path) = policies
+            && checking.is_terminated()
+            && std::mem::take(&mut wants_reload)
+        {
+            let path = path.to_owned();
+            checking = tokio::task::spawn_blocking(move || policy_files::check(&path).map(|_| path)).fuse();
+        }
         let action = tokio::select! {
             biased;
             end = on_tokio::ended(node) => return Err(end),
             reason = panics.happened() => return Err(End::Failed(reason)),
             action = signals.next() => action,
+            checked = &mut checking => {
+                match checked {
+                    // Replacing the old proposal aborts it, if it still waits for a leader.
+                    Ok(Ok(path)) => drop(proposing.replace(policy_files::propose(node, &path))),
+                    Ok(Err(errors)) => policy_files::log_invalid(&errors),
+                    Err(error) => tracing::error!("the policy files were not read: {error}"),
+                }
+                continue;
+            }
             never = &mut cluster_log => match never {},
             () = node.leaving(), if stays => {
                 tracing::info!("this node is leaving its cluster; asking its clients to connect to other nodes");
@@ -190,11 +209,7 @@ async fn serve_until_ended(
             }
         };
         match (action, policies) {
-            (SignalAction::Reload, Some(path)) => match policy_files::check(path) {
-                // Replacing the old proposal aborts it, if it still waits for a leader.
-                Ok(_) => drop(proposing.replace(policy_files::propose(node, path))),
-                Err(errors) => policy_files::log_invalid(&errors),
-            },
+            (SignalAction::Reload, Some(_)) => wants_reload = true,
             (SignalAction::Reload, None) => tracing::info!("nothing to reload: POLICIES is not set"),
             (stop, _) => return Ok(stop),
         }

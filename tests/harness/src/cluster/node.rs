@@ -266,6 +266,15 @@ impl Node {
         std::fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
     }
 
+    /// Waits until the [log](Self::log) contains `text`, and returns it. A line can be written after the response.
+    pub async fn wait_for_log(&self, text: &str) -> String {
+        eventually(TIMEOUT, &format!("{} logs {text:?}", self.name), async || match self.log() {
+            log if log.contains(text) => Ok(log),
+            log => Err(log),
+        })
+        .await
+    }
+
     pub(super) fn log_tail(&self, lines: usize) -> String {
         let log = self.log();
         let skipped = log.lines().count().saturating_sub(lines);

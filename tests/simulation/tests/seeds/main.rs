@@ -5,6 +5,7 @@ mod accounts;
 mod durations;
 mod elections;
 mod idle;
+mod outages;
 
 use std::ops::Range;
 

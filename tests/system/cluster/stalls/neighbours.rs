@@ -115,5 +115,5 @@ async fn dns_collector_files_and_readers_stall_decisions_and_health_go_on() {
         expect_healthy(node.data()).await;
         expect_healthy(node.health()).await;
     }
-    second.stop().await;
+    tokio::join!(first.stop(), second.stop());
 }

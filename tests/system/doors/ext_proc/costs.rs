@@ -43,7 +43,7 @@ async fn error_without_a_cost_gives_the_tokens_back_and_never_the_hit() {
     for (cost, count) in [("read", 2), ("unreadable", 1), ("refunded", 5), ("interrupted", 0)] {
         scene.expect_metric(&settlements(cost), count).await;
     }
-    let log = scene.node().log();
+    let log = scene.node().wait_for_log("no readable cost").await;
     assert!(log.lines().any(|line| line.contains("no readable cost") && line.contains("default/api")), "{log}");
 }
 
@@ -79,7 +79,7 @@ async fn client_that_leaves_pays_at_least_the_reserve_whatever_on_expiry_says() 
     }
     assert_eq!(scene.used("early").await, (1, RESERVE));
     scene.expect_metric(&settlements("interrupted"), 5).await;
-    assert!(scene.node().log().contains("use Envoy 1.37 or newer"), "{}", scene.node().log());
+    scene.node().wait_for_log("use Envoy 1.37 or newer").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

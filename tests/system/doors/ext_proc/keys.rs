@@ -1,12 +1,17 @@
 //! Keys from secret headers and nested claims, and keys that never arrive.
 
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
+use axum::Router;
+use bytes::Bytes;
 use http_body_util::Empty;
 use hyper::Request;
 use quorate_client::hashed_key;
 use quorate_harness::client::Client;
+use quorate_harness::cluster::{Cluster, TIMEOUT, eventually};
 use serde_json::json;
+use tokio::net::TcpListener;
 
 use super::providers::SMALL;
 use super::scene::{Scene, client, monthly};
@@ -23,10 +28,27 @@ fn contains(bytes: &[u8], text: &str) -> bool {
     bytes.windows(text.len()).any(|part| part == text.as_bytes())
 }
 
+/// Restarts the node so that it traces every request. Returns all that it exports.
+async fn collect_traces(cluster: &Cluster) -> Arc<Mutex<Vec<u8>>> {
+    let listener = TcpListener::bind((cluster.spare_address(101), 4318)).await.unwrap();
+    let (node, traces) = (cluster.node(0), Arc::new(Mutex::new(Vec::new())));
+    node.set("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{}", listener.local_addr().unwrap()));
+    node.set("OTEL_BSP_SCHEDULE_DELAY", "50");
+    node.set("TRACE_ONE_IN", "1");
+    let collected = Arc::clone(&traces);
+    let routes = Router::new().fallback(async move |body: Bytes| collected.lock().unwrap().extend(body));
+    tokio::spawn(async move { axum::serve(listener, routes).await.unwrap() });
+    node.kill();
+    node.start();
+    node.wait_until_ready().await;
+    traces
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn secret_has_one_account_however_it_is_sent_and_shows_nowhere() {
     const SECRET: &str = "sk-very-secret";
     let scene = Scene::for_models(100_000, &json!({}), &[]).await;
+    let traces = collect_traces(&scene.cluster).await;
     let (key, call) = (SECRET.repeat(50), json!({"model": "small"}));
     for scheme in ["Bearer ", "bearer  ", ""] {
         let mut client = Client::new(scene.envoy.address).header("authorization", format!("{scheme}{key}").as_bytes());
@@ -50,8 +72,14 @@ async fn secret_has_one_account_however_it_is_sent_and_shows_nowhere() {
     }
     let stored = contents(scene.node().data_dir());
     assert!(contains(&stored, "client_id"), "the files are not read");
-    for (what, bytes) in [("a response", shown), ("a data file", stored), ("the log", scene.node().log().into_bytes())]
-    {
+    let traces = eventually(TIMEOUT, "the calls and the last request are traced", async || {
+        let traces = traces.lock().unwrap().clone();
+        let is_whole = contains(&traces, "ExternalProcessor") && contains(&traces, "/v1/usage");
+        if is_whole { Ok(traces) } else { Err(String::from_utf8_lossy(&traces).into_owned()) }
+    })
+    .await;
+    let log = scene.node().log().into_bytes();
+    for (what, bytes) in [("a response", shown), ("a data file", stored), ("the log", log), ("a trace", traces)] {
         assert!(!contains(&bytes, SECRET), "{what} has the secret");
     }
 }

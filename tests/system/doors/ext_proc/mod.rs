@@ -10,7 +10,7 @@ mod keys;
 mod models;
 mod providers;
 mod requests;
-mod scene;
+pub(super) mod scene;
 mod sdks;
 mod security;
 mod slots;

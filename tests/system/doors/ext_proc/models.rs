@@ -76,7 +76,7 @@ async fn client_that_leaves_pays_its_usage_if_that_was_read_and_otherwise_the_es
         read_until(&mut scene.open(request).await.into_body(), until).await;
         assert_eq!(scene.tokens_of(key).await, tokens, "{key}");
     }
-    assert!(scene.node().log().contains("so an estimate was charged"), "{}", scene.node().log());
+    scene.node().wait_for_log("so an estimate was charged").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,7 +103,7 @@ async fn request_that_must_not_change_reaches_the_backend_as_it_is_and_is_estima
 async fn header_that_forbids_a_change_gets_no_stream_without_usage() {
     let scene = Scene::for_models(BUDGET, &json!({}), &[]).await;
     for header in ["digest", "signature", "content-encoding"] {
-        let client = scene.with_key(header).header(header, b"junk");
+        let mut client = scene.with_key(header).header(header, b"junk");
         let refused = client.post(CHAT, &json!({"model": "small", "stream": true})).await.unwrap();
         assert_eq!(decision(&refused), (429, "refused"), "{header}");
         assert!(refused.json::<Value>()["error"]["message"].as_str().unwrap().contains("include_usage"));

@@ -69,7 +69,7 @@ async fn forged_headers_and_missing_or_odd_claims_let_nobody_pass_uncounted() {
     }
     assert_eq!(statuses, [200, 200, 429, 429, 200, 200, 429]);
     assert_eq!((scene.used("acme").await.0, scene.used("").await.0), (2, 2));
-    assert_eq!(scene.node().log().matches("has no verified claim").count(), 1);
+    assert_eq!(scene.node().wait_for_log("has no verified claim").await.matches("has no verified claim").count(), 1);
 
     let list = client(&scene.envoy, json!({"org": ["a", "b"]}));
     let huge = scene.client("initech").header("cookie", &vec![b'x'; 300 << 10]);
@@ -137,8 +137,7 @@ async fn unknown_binding_is_refused_and_a_deleted_one_passes() {
         assert!(response.text().contains(why), "{}", response.text());
     }
     scene.expect_metric(&uncounted("unknown_binding"), 2).await;
-    let log = scene.node().log();
-    assert!(log.contains(r#"there is no binding "default/api""#), "{log}");
+    let log = scene.node().wait_for_log(r#"there is no binding "default/api""#).await;
     assert_eq!(log.matches("a request was refused").count(), 1, "{log}");
 
     let (mut admin, path) = (scene.node().admin_client(), "/v1/bindings/default/api");

@@ -10,7 +10,7 @@ use quorate_limits::feature_level::RESERVATIONS;
 use quorate_limits::{Attempt, EncodedCommands, Matched, Request, RequestKey, Rules, SmallVec};
 use quorate_node_platform::Platform;
 
-use super::evaluation::{Action, Evaluated, outcome_at, push};
+use super::evaluation::{Action, Evaluated, fails_open, outcome_at, push};
 use super::rematch::{Corrections, match_yielding};
 use super::{AttemptResult, AttemptVerdict};
 use crate::admission::usage::LastPolicy;
@@ -54,6 +54,23 @@ struct Prepared {
     commands: EncodedCommands,
 }
 
+impl Prepared {
+    /// If any check fails open, the others are left out: in an outage they would keep it waiting.
+    fn without_longer_waits(self, rules: &Rules, checks: &[CombinedCheck]) -> Self {
+        let is_open = |matched: &Matched| fails_open(rules, &matched.charges);
+        if !self.matched.iter().any(is_open) {
+            return self;
+        }
+        let mut open = Self::default();
+        for (at, matched) in self.positions.into_iter().zip(self.matched).filter(|(_, matched)| is_open(matched)) {
+            push(&mut open.commands, action(checks[at].attempt().as_ref()), &matched);
+            open.positions.push(at);
+            open.matched.push(matched);
+        }
+        open
+    }
+}
+
 impl<P: Platform> Limiter<P> {
     /// Decides each check as [`decide`](Self::decide) or [`attempt`](Self::attempt) would, in any order. `None` means that
     /// nothing was charged, and that the check must be sent by itself.
@@ -63,7 +80,11 @@ impl<P: Platform> Limiter<P> {
         if self.awaits_policies() || self.check_joined(&rules).is_err() {
             return results;
         }
-        let Prepared { positions, mut matched, commands } = self.prepare_combined(&rules, checks, &mut results).await;
+        let mut prepared = self.prepare_combined(&rules, checks, &mut results).await;
+        if self.courier.silence.since().is_some() {
+            prepared = prepared.without_longer_waits(&rules, checks);
+        }
+        let Prepared { positions, mut matched, commands } = prepared;
         if positions.is_empty() {
             return results;
         }

@@ -51,6 +51,16 @@ impl Action<'_> {
     pub fn decides(self) -> bool {
         matches!(self, Self::Decide | Self::DecideForGateway)
     }
+
+    /// Whether its caller admits it without a decision if its policies say so.
+    fn may_fail_open(self) -> bool {
+        match self {
+            Self::Decide | Self::DecideForGateway | Self::AttemptForGateway(_) => true,
+            Self::Check(consistency) => consistency == Consistency::Linearizable,
+            Self::Attempt(attempt) => attempt.reserve.is_none(),
+            Self::Reset | Self::Report(_) => false,
+        }
+    }
 }
 
 /// The outcome that stands for a request, and how the request was matched for it. Both are large, so they stay where they are
@@ -147,8 +157,8 @@ impl<P: Platform> Limiter<P> {
         {
             return refuse_all(&open, UnavailableReason::OlderMembers, &mut done);
         }
-        let are_in_force =
-            matches!(action, Action::Check(Consistency::Local)) || self.policies_in_force(began + deadline).await;
+        let are_in_force = matches!(action, Action::Check(Consistency::Local))
+            || self.policies_in_force(self.deadline_for_policies(action, requests, began + deadline)).await;
         let mut rules = self.consensus.state().rules();
         if !are_in_force {
             return Self::leave_to_policies(&rules, (requests, &open), UnavailableReason::AwaitsPolicies, &mut done)
@@ -224,6 +234,24 @@ impl<P: Platform> Limiter<P> {
             match_yielding(rules, &requests[*at], &mut matched, &mut slice).await;
             done(*at, Err(unavailable(reason, rules, &matched.charges)));
         }
+    }
+
+    /// A node that has started during an outage judges by the policies that it has stored.
+    fn deadline_for_policies(&self, action: Action<'_>, requests: &[Request], until: Instant<P>) -> Instant<P> {
+        match requests {
+            [request] if self.awaits_policies() && request.descriptors.len() <= DESCRIPTORS_AT_ONCE => {
+                let rules = self.consensus.state().rules();
+                self.deadline_of(action, &rules, &[rules.match_request(request)], until)
+            }
+            _ => until,
+        }
+    }
+
+    /// `until`, or an earlier time if the leader is silent and all these requests fail open.
+    #[inline]
+    fn deadline_of(&self, action: Action<'_>, rules: &Rules, matched: &[Matched], until: Instant<P>) -> Instant<P> {
+        let all_fail_open = || action.may_fail_open() && matched.iter().all(|it| fails_open(rules, &it.charges));
+        self.open_deadline(until).filter(|_| all_fail_open()).unwrap_or(until)
     }
 
     /// Waits until the policies that this node was started with are in force, and returns whether they are.
@@ -334,6 +362,11 @@ impl<P: Platform> Limiter<P> {
         commands: EncodedCommands,
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
+        let shortened = self.deadline_of(action, rules, matched, until);
+        if shortened < until && shortened <= P::now() {
+            return Err(UnavailableReason::Deadline);
+        }
+        let until = shortened;
         // Then no log entry is needed. A cost of 0 still gives an account its keys, and its denial may write an event.
         let changes_nothing = matched.iter().flat_map(|matched| &matched.charges).all(|charge| {
             (charge.hits == 0 && !charge.has_cost() && charge.terms().is_none()) || charge.counters.is_empty()
@@ -459,8 +492,12 @@ fn command(action: Action<'_>, matched: &Matched) -> Command {
 /// Whether a request that may charge an account is denied if there is no decision in time.
 #[inline]
 fn is_given_back(rules: &Rules, charges: &[Charge]) -> bool {
-    may_charge_accounts(charges)
-        && unavailable(UnavailableReason::Deadline, rules, charges).on_unavailable == OnUnavailable::Deny
+    may_charge_accounts(charges) && !fails_open(rules, charges)
+}
+
+/// Whether a request is admitted if there is no decision in time.
+pub(super) fn fails_open(rules: &Rules, charges: &[Charge]) -> bool {
+    unavailable(UnavailableReason::Deadline, rules, charges).on_unavailable == OnUnavailable::Allow
 }
 
 /// Allows the request only if at least one enforced policy matches, and all of them set `Allow`. A report must be sent again, and

@@ -18,6 +18,7 @@ use quorate_node_platform::{Instant, Platform};
 use tracing::{debug, info};
 
 use super::session::{Numbered, Session};
+use super::silence::Silence;
 use super::unexpected::Unexpected;
 use crate::admission::UnavailableReason;
 use crate::consensus::{Consensus, LeaderQueue, NotLeader, Refused};
@@ -51,6 +52,7 @@ pub struct Courier<P: Platform> {
     session: Session,
     /// Whether no session could be opened because the cluster is low on disk space.
     disk_is_full: AtomicBool,
+    pub silence: Silence<P>,
     pub unexpected: Unexpected,
 }
 
@@ -61,6 +63,7 @@ impl<P: Platform> Courier<P> {
             queue,
             session: Session::default(),
             disk_is_full: AtomicBool::new(false),
+            silence: Silence::default(),
             unexpected: Unexpected::default(),
         }
     }
@@ -175,24 +178,33 @@ impl<P: Platform> Courier<P> {
         self.until_answered(until, grace, travel_time(part.as_bytes().len()), |leader| {
             let part = part.clone();
             async move {
-                if leader == self.consensus.link().me() {
-                    return Some(self.queue.submit(part).await);
-                }
-                // Older nodes do not know the message with a span.
-                let answer = match Span::current().filter(|_| self.consensus.state().has_reached(RESERVATIONS)) {
-                    Some(span) => {
-                        self.call(leader, Kind::TracedForward, &with_trace(span.to_remote(), part.as_bytes())).await?
-                    }
-                    None => self.call(leader, Kind::Forward, part.as_bytes()).await?,
+                let answer = if leader == self.consensus.link().me() {
+                    self.queue.submit(part).await
+                } else {
+                    self.forward(leader, &part).await?
                 };
-                match decode(&answer).ok()? {
-                    ForwardAnswer::Applied(outcomes) => decode_part_outcome(&outcomes).ok().map(Ok),
-                    ForwardAnswer::NotLeader(leader) => Some(Err(NotLeader { leader }.into())),
-                    ForwardAnswer::DiskFull => Some(Err(Refused::DiskFull)),
+                if matches!(answer, Ok(_) | Err(Refused::DiskFull)) {
+                    self.silence.end();
                 }
+                Some(answer)
             }
         })
         .await
+    }
+
+    async fn forward(&self, leader: u64, part: &EncodedPart) -> Option<Result<PartOutcome, Refused>> {
+        // Older nodes do not know the message with a span.
+        let answer = match Span::current().filter(|_| self.consensus.state().has_reached(RESERVATIONS)) {
+            Some(span) => {
+                self.call(leader, Kind::TracedForward, &with_trace(span.to_remote(), part.as_bytes())).await?
+            }
+            None => self.call(leader, Kind::Forward, part.as_bytes()).await?,
+        };
+        match decode(&answer).ok()? {
+            ForwardAnswer::Applied(outcomes) => decode_part_outcome(&outcomes).ok().map(Ok),
+            ForwardAnswer::NotLeader(leader) => Some(Err(NotLeader { leader }.into())),
+            ForwardAnswer::DiskFull => Some(Err(Refused::DiskFull)),
+        }
     }
 
     /// Evaluates commands against the leader's state. Also returns a log index that the outcomes reflect at least.
@@ -261,6 +273,7 @@ impl<P: Platform> Courier<P> {
             let leader = if let Some(leader) = hint.take().or(known) {
                 leader
             } else {
+                self.silence.begin();
                 let found = P::timeout(remaining, self.consensus.leader_other_than(None)).await;
                 found.flatten().ok_or(UnavailableReason::Deadline)?
             };
@@ -269,7 +282,11 @@ impl<P: Platform> Courier<P> {
             // leader may be silent, as this node itself is while it leads no majority.
             let last = known.or_else(|| self.consensus.last_leader()).or(Some(leader));
             let moved = self.consensus.leader_other_than(last);
-            match P::Rt::select2(Box::pin(try_it), Box::pin(moved)).await {
+            let ended = P::Rt::select2(Box::pin(try_it), Box::pin(moved)).await;
+            if !matches!(ended, Select2::First(Some(Some(Ok(_) | Err(Refused::DiskFull))))) {
+                self.silence.begin();
+            }
+            match ended {
                 Select2::First(Some(Some(Ok(value)))) => return Ok(value),
                 Select2::First(Some(Some(Err(Refused::DiskFull)))) if !is_unknown => {
                     return Err(UnavailableReason::DiskFull);

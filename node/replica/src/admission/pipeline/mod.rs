@@ -5,6 +5,7 @@ mod courier;
 mod key_queue;
 mod outbox;
 mod session;
+mod silence;
 mod unexpected;
 
 pub use courier::Courier;

@@ -1,0 +1,72 @@
+//! Distinguishes an outage from an election, so that requests that fail open wait only for an election.
+//!
+//! While the leader is silent, the node commits empty parts. So a silence ends with its cause, whether requests arrive or not,
+//! and a request with a tiny deadline cannot fake one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft_rt::Instant as _;
+use quorate_limits::EncodedCommands;
+use quorate_node_platform::{Instant, Platform};
+use tracing::{info, warn};
+
+use super::{Limiter, UnavailableReason};
+
+/// A longer silence is an outage. Every election is shorter.
+const OUTAGE_AFTER: Duration = Duration::from_secs(3);
+/// Before each probe. In a busy node, a request usually ends the silence first.
+const PROBE_PAUSE: Duration = Duration::from_millis(100);
+
+impl<P: Platform> Limiter<P> {
+    /// Whether the leader has been silent for longer than an election takes.
+    pub fn has_outage(&self) -> bool {
+        self.courier.silence.since().is_some_and(|since| since + OUTAGE_AFTER <= P::now())
+    }
+
+    /// The deadline of a request that fails open, if the leader is silent. A request that may wait longer than [`OUTAGE_AFTER`]
+    /// also expects longer elections.
+    #[inline]
+    pub(super) fn open_deadline(&self, until: Instant<P>) -> Option<Instant<P>> {
+        let since = self.courier.silence.since()?;
+        Some(until.min(since + until.saturating_duration_since(P::now()).max(OUTAGE_AFTER)))
+    }
+
+    /// Finds out whether requests can be decided, by a write that changes nothing.
+    ///
+    /// # Errors
+    /// Why they cannot.
+    pub async fn probe(&self, deadline: Duration) -> Result<(), UnavailableReason> {
+        self.check_joined(&self.consensus.state().rules())?;
+        self.commits.submit(EncodedCommands::default(), P::now() + deadline).await?;
+        if self.awaits_policies() { Err(UnavailableReason::AwaitsPolicies) } else { Ok(()) }
+    }
+
+    /// Probes while the leader is silent, for the lifetime of the node.
+    pub fn watch_for_outages(&self) -> impl Future<Output = ()> + Send + use<P> {
+        let (courier, commits) = (Arc::clone(&self.courier), Arc::clone(&self.commits));
+        let state = Arc::clone(self.consensus.state());
+        async move {
+            loop {
+                courier.silence.begun().await;
+                P::sleep(PROBE_PAUSE).await;
+                let mut is_logged = false;
+                while let Some(since) = courier.silence.since() {
+                    if !is_logged && since + OUTAGE_AFTER <= P::now() && state.rules().is_bootstrapped() {
+                        is_logged = true;
+                        warn!(
+                            "the cluster has decided nothing for {OUTAGE_AFTER:?}, so requests that fail open are admitted \
+                             immediately; check that a majority of the voters is running and connected"
+                        );
+                    }
+                    // The courier ends the silence if this is answered.
+                    let _ = commits.submit(EncodedCommands::default(), P::now() + OUTAGE_AFTER).await;
+                    P::sleep(PROBE_PAUSE).await;
+                }
+                if is_logged {
+                    info!("the cluster decides requests again");
+                }
+            }
+        }
+    }
+}
