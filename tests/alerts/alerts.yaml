@@ -386,6 +386,19 @@ tests:
       exp_annotations:
         summary: the node edge-1 got answers that it did not expect
         runbook_url: docs/guides/runbook.md#a-node-reports-a-bug
+- name: a data directory is removed
+  interval: 1m
+  input_series:
+  - {series: 'quorate_storage_data_lost{pod="edge-0"}', values: '0 0 1 1'}
+  alert_rule_test:
+  - {eval_time: 1m, alertname: QuorateDataLost, exp_alerts: []}
+  - eval_time: 2m
+    alertname: QuorateDataLost
+    exp_alerts:
+    - exp_labels: {severity: critical, pod: edge-0}
+      exp_annotations:
+        summary: the node edge-0 has lost its data directory; do not restart it yet
+        runbook_url: docs/guides/runbook.md#a-data-directory-has-disappeared
 - name: logs stall for ten minutes, and one of them loses audit lines too
   interval: 1m
   input_series:

@@ -3,18 +3,19 @@
 # Here they fail if something takes longer than documented, and the gateways run with the timeouts of their recipes.
 # Other runs only print these durations, because a busy machine makes them longer.
 #
-# The groups are cluster, doors, redis, python, faults and kubernetes; the default is all. The last two need root.
+# The groups are cluster, doors, redis, python, clients, faults and kubernetes; the default is all. The last two need root.
 # A group also fails if its sources have a check that its tests have not reached. Then add the test to `run_tests`.
 # shellcheck source=../common.sh
 source "$(dirname "$0")/../common.sh"
 
-groups=(cluster doors redis python faults kubernetes)
+groups=(cluster doors redis python clients faults kubernetes)
 # The directories whose checks each group must reach.
 declare -A sources=(
   [cluster]="tests/system/cluster tests/harness"
   [doors]=tests/system/doors
   [redis]=tests/system/redis
   [python]=client/python/tests
+  [clients]=tests/clients
   [faults]=tests/system/faults
   [kubernetes]=tests/kubernetes
 )
@@ -39,13 +40,15 @@ run_tests() {
       security::tokens_decide_who_may_do_what \
       windows::window_under_load
     ;;
-  doors) tests/doors.sh failover:: shared_quota::leader_killed ;;
+  doors) tests/doors.sh --include-ignored fail_open::outage_ failover:: shared_quota::leader_killed ;;
   redis) tests/redis.sh ratelimit::leader_and_then_all_nodes_killed ;;
   python)
     tests/python.sh --capture=no \
       tests/test_failures.py::test_slow_answer_does_not_exceed_the_timeout \
       tests/test_lock.py::test_nodes_unreachable_raise_after_the_wait
     ;;
+  # With CHECK_DURATIONS, it runs only the load under faults.
+  clients) tests/clients.sh ;;
   faults) tests/faults.sh clocks:: partitions::node_ partitions::partially_connected_nodes partitions::leaders_link_is_slow ;;
   kubernetes)
     wanted=(

@@ -108,6 +108,13 @@ groups:
     annotations:
       summary: the disk of the node {{ or $labels.pod $labels.instance }} is nearly full
       runbook_url: docs/guides/runbook.md#disk-space-is-low
+  # No delay: a restart would destroy what only the node's memory has.
+  - alert: QuorateDataLost
+    expr: quorate_storage_data_lost == 1
+    labels: {severity: critical}
+    annotations:
+      summary: the node {{ or $labels.pod $labels.instance }} has lost its data directory; do not restart it yet
+      runbook_url: docs/guides/runbook.md#a-data-directory-has-disappeared
   # New clients get no decision once their policy or domain has used its share. Nodes before 0.3 report no share.
   - alert: QuorateCountersNearlyFull
     expr: max by (namespace, app_kubernetes_io_instance) (quorate_counters_share_used_ratio) > 0.8
