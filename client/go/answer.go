@@ -72,9 +72,23 @@ func (a *answer) isDecision() bool {
 // isLimitOfCluster reports whether the error is about what the cluster can store or do. Such a
 // cluster still decides other requests.
 func (a *answer) isLimitOfCluster() bool {
+	return a.isFull() || a.code() == "older_members"
+}
+
+// isFull reports whether nothing was changed for a lack of space, which every node would report.
+func (a *answer) isFull() bool {
 	switch a.code() {
-	case "disk_full", "counters_full", "memory_full", "older_members":
+	case "disk_full", "counters_full", "memory_full":
 		return true
+	}
+	return false
+}
+
+// isDeclined reports whether nothing was changed for a reason that concerns only this node.
+func (a *answer) isDeclined() bool {
+	switch a.code() {
+	case "not_joined", "not_ready", "removed", "overloaded":
+		return a.Status == http.StatusServiceUnavailable
 	}
 	return false
 }

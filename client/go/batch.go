@@ -16,6 +16,7 @@ const (
 // A batch has the checks of one combined request. combiner.mu guards it until done is closed.
 type batch struct {
 	checks   [][]byte  // their bodies; nil for one whose caller has left before isSent
+	onSent   []func()  // the onConnection of each check
 	size     int       // of all checks that were added, with a comma for each
 	answerBy time.Time // the latest of the checks; zero if one of them has none
 	waiting  int       // callers that have not left
@@ -38,6 +39,7 @@ func (b *batch) add(check outgoing) int {
 		b.answerBy = check.answerBy
 	}
 	b.checks = append(b.checks, check.body)
+	b.onSent = append(b.onSent, check.onConnection)
 	b.size += len(check.body) + 1
 	b.waiting++
 	return len(b.checks) - 1
@@ -58,6 +60,11 @@ func (b *batch) fill(body []byte) {
 		return
 	}
 	b.isSent, b.sentCount = true, b.waiting
+	for i, onSent := range b.onSent {
+		if onSent != nil && b.checks[i] != nil {
+			onSent()
+		}
+	}
 	if b.sentCount == 1 {
 		copy(body, bytes.Join(b.checks, nil))
 		return

@@ -42,9 +42,13 @@ type attempts struct {
 
 	cause           error   // of the most telling failure
 	code            string  // holds for all attempts that may have arrived
+	mayHaveArrived  bool    // an attempt may have reached a node
 	mayHaveHappened bool    // an attempt may have taken effect
+	wasDeclined     bool    // a node has left the call to the others
+	isClusterFull   bool    // by the latest answer
 	failedNodes     []*node // those that have failed by themselves, not by a timeout
 	hasTimedOut     bool    // an attempt has used up its time
+	wasCrowdedOut   bool    // an attempt has timed out because of this process, not of the node
 
 	failedOpen        *answer // the latest answer in which the policies have failed open
 	hasFailedOpenLate bool    // it came at the announced time, so a new leader may be about to decide
@@ -71,7 +75,7 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 		}
 		now = time.Now()
 	}
-	if t.failedOpen != nil && !isCanceled(ctx) {
+	if t.failedOpen != nil && !t.wasCrowdedOut && !isCanceled(ctx) {
 		return t.failedOpen, nil
 	}
 	return nil, t.unavailable(ctx)
@@ -80,13 +84,19 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 // try makes one attempt, and returns the answer that ends the call, or nil.
 func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	out, end := t.outgoing(start), start.Add(t.schedule.patience(start, t.schedule.end))
+	var sentAt time.Time
+	out.onConnection = func() { sentAt = time.Now() }
+	decisions, wasFlooded := n.decisions.Load(), t.client.isFlooded()
 	a, err := t.send(ctx, n, out, end)
 	if err == nil && a.isServerError() {
-		err = n.failure(true, errors.New(a.refusal().Reason))
+		err = n.failure(!a.isDeclined() && !a.isFull(), errors.New(a.refusal().Reason))
 	}
 	t.client.outage.learn(&t.call, a)
 	if err == nil && !a.Body.Unavailable {
 		t.client.nodes.succeeded(n, a.role)
+		if a.isDecision() {
+			n.decisions.Add(1)
+		}
 		if t.failedOpen != nil && !a.isDecision() {
 			return t.failedOpen
 		}
@@ -97,6 +107,15 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	// A node may answer a little before the announced time.
 	isLate := !out.answerBy.IsZero() && now.Sub(start) >= out.answerBy.Sub(start)*9/10
 	t.hasTimedOut = t.hasTimedOut || isLate || !now.Before(end)
+	if isLate || errors.Is(err, context.DeadlineExceeded) {
+		wasQueued := cmp.Or(sentAt, now).Sub(start) >= min(fairTime, t.client.config.Timeout/4)
+		isDeciding, isFlooded := n.decisions.Load() != decisions, wasFlooded || t.client.isFlooded()
+		// A real failure can cause any one of these: a node that accepts no connection, a lost
+		// response, or an outage under load. So it takes two to blame this process.
+		if wasQueued && (isDeciding || isFlooded) || isDeciding && isFlooded {
+			t.wasCrowdedOut = true
+		}
+	}
 	// A caller that leaves early says nothing about the node. One that leaves late does, or
 	// impatient callers would never leave a frozen node.
 	hasCallerLeft := ctx.Err() != nil || t.schedule.isPastCallersDeadline(now)
@@ -106,7 +125,7 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 
 	if err == nil {
 		t.failedOpen, t.hasFailedOpenLate = a, isLate
-		t.cause, t.mayHaveHappened = errFailedOpen, true
+		t.cause, t.mayHaveArrived, t.mayHaveHappened = errFailedOpen, true, true
 		return nil
 	}
 	if !hasCallerLeft && now.Before(end) && !slices.Contains(t.failedNodes, n) {
@@ -133,10 +152,13 @@ func (t *attempts) outgoing(now time.Time) outgoing {
 }
 
 func (t *attempts) send(ctx context.Context, n *node, out outgoing, end time.Time) (*answer, error) {
-	ctx, cancel := context.WithDeadline(ctx, end)
+	ctx, cancel := withNetworkDeadline(ctx, end)
 	defer cancel()
-	if t.call.operation != OperationCheck || t.client.config.DisableCombining {
+	if t.call.operation != OperationCheck {
 		return n.exchange(ctx, out)
+	}
+	if t.client.config.DisableCombining {
+		return n.sendSingly(ctx, out)
 	}
 	// After a timeout a check goes singly, so that the node gets this check's own announced time.
 	if !t.hasTimedOut {
@@ -158,25 +180,37 @@ func (t *attempts) recordFailure(failure *UnavailableError, a *answer, now time.
 	if t.cause == errNotSent || now.Before(t.schedule.end) || isOnlyOneSent {
 		t.cause = failure.Err
 	}
-	if !failure.MayHaveHappened {
+	if a == nil && !failure.MayHaveHappened {
 		return
 	}
 	code := ""
 	if a != nil {
 		code = a.code()
+		t.wasDeclined, t.isClusterFull = t.wasDeclined || a.isDeclined(), a.isFull()
 	}
-	if t.mayHaveHappened {
+	if t.mayHaveArrived {
 		code = commonCode(t.code, code)
 	}
-	t.code, t.mayHaveHappened = code, true
+	t.code, t.mayHaveArrived = code, true
+	t.mayHaveHappened = t.mayHaveHappened || failure.MayHaveHappened
 }
 
 // mayContinue reports whether another attempt is safe, and has a chance of a better answer.
 func (t *attempts) mayContinue() bool {
-	if t.mayHaveHappened && !t.call.repeatable {
+	switch {
+	case t.isClusterFull && t.failsOpen():
 		return false
+	case !t.call.repeatable && (t.mayHaveHappened || t.isClusterFull):
+		return false
+	case !t.call.repeatable && t.wasDeclined:
+		return t.client.nodes.hasHealthy(time.Now())
 	}
 	return t.failedOpen == nil || t.hasFailedOpenLate || t.client.nodes.hasHealthy(time.Now())
+}
+
+// failsOpen reports whether the client admits the call if no node decides.
+func (t *attempts) failsOpen() bool {
+	return t.call.canFailOpen() && t.client.config.OnUnavailable == Allow
 }
 
 // unavailable returns the error of a call that has ended without an answer.
@@ -190,9 +224,12 @@ func (t *attempts) unavailable(ctx context.Context) error {
 			cause = fmt.Errorf("%w; %w", cause, ending)
 		}
 	}
-	wouldFailOpen := t.call.canFailOpen() && t.client.config.OnUnavailable == Allow && !isCanceled(ctx)
+	wouldFailOpen := t.failsOpen() && !isCanceled(ctx)
 	if wouldFailOpen && t.schedule.isUnfair(ctx, now) && !t.client.nodes.areAllIn(t.failedNodes) {
 		cause = fmt.Errorf("%w; %w", cause, errShortDeadline)
+	}
+	if t.wasCrowdedOut {
+		cause = fmt.Errorf("%w; %w", cause, errOverloaded)
 	}
 	return &UnavailableError{MayHaveHappened: t.mayHaveHappened, Err: t.client.withCode(cause, t.code)}
 }

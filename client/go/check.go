@@ -132,6 +132,9 @@ func (c *Client) onUnavailable(domain string, err error) (Decision, error) {
 	case errors.Is(err, errShortDeadline):
 		c.warnings.warn(shortDeadline, details...)
 		return Decision{}, err
+	case errors.Is(err, errOverloaded):
+		c.warnings.warn(overloadedClient, details...)
+		return Decision{}, err
 	}
 	c.warnings.warn(openByClient, details...)
 	return Decision{Admitted: true, Unavailable: true}, nil

@@ -128,3 +128,8 @@ func (c *Client) begin() error {
 }
 
 func (c *Client) end() { c.inFlight.Add(-1) }
+
+// isFlooded reports whether more callers are waiting than a node has connections for checks.
+func (c *Client) isFlooded() bool {
+	return c.inFlight.Load()-c.insisting.Load() > int64(connectionsMax[checkLane]+connectionsMax[slowLane])
+}

@@ -39,7 +39,7 @@ func (n *node) combine(ctx context.Context, check outgoing) (*answer, error) {
 	select {
 	case <-ctx.Done():
 		wasSent := n.leave(b, index)
-		return nil, n.failure(wasSent, ctx.Err())
+		return nil, n.failure(wasSent, context.Cause(ctx))
 	case <-b.done:
 	}
 	switch {
@@ -51,14 +51,44 @@ func (n *node) combine(ctx context.Context, check outgoing) (*answer, error) {
 	return b.answerOf(index), nil
 }
 
+// sendSingly is like exchange, but leaves checkLane while stalled checks fill it.
+func (n *node) sendSingly(ctx context.Context, check outgoing) (*answer, error) {
+	n.mu.Lock()
+	check.lane = n.lane(time.Now())
+	n.mu.Unlock()
+
+	// Only a check with a connection is registered, so that a flood does not make inFlight long.
+	var start time.Time
+	onConnection := check.onConnection
+	check.onConnection = func() {
+		onConnection()
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if start.IsZero() {
+			start = time.Now()
+			n.start(start)
+		}
+	}
+	a, err := n.exchange(ctx, check)
+	if !start.IsZero() {
+		n.finish(start)
+	}
+	return a, err
+}
+
 // isBusy reports whether a request is in flight that is likely to end soon. It needs c.mu.
 func (c *combiner) isBusy(now time.Time) bool {
 	return len(c.inFlight) > 0 && now.Sub(c.inFlight[len(c.inFlight)-1]) < stalledAfter
 }
 
-// start registers a request, and returns a lane that stalled requests do not fill. It needs c.mu.
+// start registers a request, and returns its lane. It needs c.mu.
 func (c *combiner) start(now time.Time) lane {
 	c.inFlight = append(c.inFlight, now)
+	return c.lane(now)
+}
+
+// lane returns one that stalled requests do not fill. It needs c.mu.
+func (c *combiner) lane(now time.Time) lane {
 	if len(c.inFlight) > stalledMax && now.Sub(c.inFlight[stalledMax-1]) >= stalledAfter {
 		return slowLane
 	}

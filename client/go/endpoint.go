@@ -43,6 +43,7 @@ var connectionsMax = [laneCount]int{mainLane: 128, checkLane: 128, slowLane: 204
 type endpoint struct {
 	url         *url.URL
 	timeout     time.Duration // of a call
+	lookUp      func(ctx context.Context, network, host string) ([]net.IP, error)
 	tls         *tls.Config
 	credentials *credentials
 	tracing     *tracing
@@ -72,6 +73,7 @@ func newEndpoint(rawURL string, config Config, credentials *credentials, tracing
 	secure.NextProtos = nil // The lanes rely on HTTP/1.1.
 
 	e := &endpoint{url: u, timeout: config.Timeout, tls: secure, credentials: credentials, tracing: tracing}
+	e.lookUp = net.DefaultResolver.LookupIP
 	e.pools.Store(e.newPools())
 	return e, nil
 }

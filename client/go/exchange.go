@@ -69,14 +69,14 @@ func (n *node) roundTrip(ctx context.Context, out outgoing) (*answer, error) {
 		n.endSilence()
 	}
 	if err != nil {
-		return nil, n.failure(mayHaveArrived, cmp.Or(ctx.Err(), err))
+		return nil, n.failure(mayHaveArrived, cmp.Or(context.Cause(ctx), err))
 	}
 	defer response.Body.Close()
 
 	// The buffer is sized in advance, because it is the largest allocation of a check.
 	body := bytes.NewBuffer(make([]byte, 0, min(response.ContentLength, answerBytesMax)+bytes.MinRead))
 	if _, err := body.ReadFrom(io.LimitReader(response.Body, answerBytesMax)); err != nil {
-		return nil, n.failure(true, cmp.Or(ctx.Err(), err))
+		return nil, n.failure(true, cmp.Or(context.Cause(ctx), err))
 	}
 	return newAnswer(response, body.Bytes()), nil
 }

@@ -47,8 +47,9 @@ func listen(t *testing.T) net.Listener {
 }
 
 // startFakeNode never answers a probe, unless the test takes it from probes.
-func startFakeNode(t *testing.T) *fakeNode {
-	listener := listen(t)
+func startFakeNode(t *testing.T) *fakeNode { return serveFakeNode(t, listen(t)) }
+
+func serveFakeNode(t *testing.T, listener net.Listener) *fakeNode {
 	n := &fakeNode{"http://" + listener.Addr().String(), make(chan *fakeRequest, 1000), make(chan *fakeRequest, 1000)}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

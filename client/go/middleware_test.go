@@ -24,10 +24,11 @@ func TestMiddlewareWithoutADecisionFollowsOnUnavailable(t *testing.T) {
 	}
 }
 
-func TestMiddlewareWithErrorCodesRecognizesRefusals(t *testing.T) {
+func TestMiddlewareThatFailsOpenAdmitsNothingThatNodesRefuse(t *testing.T) {
 	node := startFakeNode(t)
-	handler := newClient(t, Config{}, node.url).WithErrorCodes().Middleware(ByHeader("X-User"))(http.NotFoundHandler())
-	for fromNode, want := range map[int]int{400: 400, 403: 500} {
+	c := newClient(t, Config{OnUnavailable: Allow}, node.url).WithErrorCodes()
+	handler := c.Middleware(ByHeader("X-User"))(http.NotFoundHandler())
+	for fromNode, want := range map[int]int{400: 400, 401: 500, 403: 500, 404: 500} {
 		status := make(chan int, 1)
 		go func() {
 			w := httptest.NewRecorder()

@@ -22,6 +22,7 @@ type node struct {
 	// silentSince is the start of the oldest request since the node's last response, or nil.
 	// A request that times out or is canceled leaves it unchanged.
 	silentSince atomic.Pointer[time.Time]
+	decisions   atomic.Uint64 // how many the client has got from it
 
 	// nodes.mu guards these.
 	failedAt       time.Time

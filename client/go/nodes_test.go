@@ -2,7 +2,10 @@ package quorate
 
 import (
 	"context"
+	"net"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -57,6 +60,41 @@ func TestAddressesOfANameAreNodesThatKeepTheirState(t *testing.T) {
 	wantBest(t, ns, now, "e", "e")
 	if e.tls.ServerName != "quorate.test" {
 		t.Errorf("certificates are verified for %q", e.tls.ServerName)
+	}
+}
+
+func TestNameWithOneAddressIsFollowedWhenItMoves(t *testing.T) {
+	former := startFakeNode(t)
+	port := strings.TrimPrefix(former.url, "http://127.0.0.1")
+	listener, err := net.Listen("tcp", "127.0.0.2"+port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	current := serveFakeNode(t, listener)
+	c := newClient(t, Config{}, "http://localhost"+port)
+	var lastByte atomic.Uint32
+	c.nodes.endpoints[0].lookUp = func(context.Context, string, string) ([]net.IP, error) {
+		return []net.IP{net.IPv4(127, 0, 0, byte(lastByte.Load()))}, nil
+	}
+
+	// The former node goes on answering, so only the name can make the client leave it.
+	for i, want := range []*fakeNode{former, current} {
+		lastByte.Store(uint32(i + 1))
+		await(t, "a check reaches "+want.url, func() bool {
+			c.nodes.mu.Lock()
+			c.nodes.resolvedAt = time.Now().Add(-resolveEvery)
+			c.nodes.mu.Unlock()
+			check := startCheck(context.Background(), c, "a")
+			defer wantNoError(t, check)
+			select {
+			case request := <-former.requests:
+				request.admit()
+				return want == former
+			case request := <-current.requests:
+				request.admit()
+				return want == current
+			}
+		})
 	}
 }
 

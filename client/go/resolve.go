@@ -30,9 +30,9 @@ func (e *endpoint) resolve() (addresses []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	// One family is enough: the addresses of the other lead to the same nodes.
-	ips, err := net.DefaultResolver.LookupIP(ctx, "ip4", e.url.Hostname())
+	ips, err := e.lookUp(ctx, "ip4", e.url.Hostname())
 	if err != nil {
-		ips, _ = net.DefaultResolver.LookupIP(ctx, "ip6", e.url.Hostname())
+		ips, _ = e.lookUp(ctx, "ip6", e.url.Hostname())
 	}
 	for _, ip := range ips[:min(len(ips), addressesMax)] {
 		addresses = append(addresses, net.JoinHostPort(ip.String(), e.url.Port()))

@@ -12,6 +12,8 @@ const (
 	nodeTimeout = 3 * time.Second
 	// returnTripMax is the time that an announced timeout leaves for the answer to arrive.
 	returnTripMax = 50 * time.Millisecond
+	// A timeout that is noticed this late shows that the process was paused, or is short of CPU time.
+	noticedLate = 50 * time.Millisecond
 )
 
 // A schedule divides the time of a call among its attempts.
@@ -70,6 +72,25 @@ func (s *schedule) isPastCallersDeadline(now time.Time) bool {
 func (s *schedule) isUnfair(ctx context.Context, now time.Time) bool {
 	hasEnded := ctx.Err() == context.DeadlineExceeded || s.isPastCallersDeadline(now)
 	return hasEnded && s.end.Before(s.ownEnd) && s.end.Sub(s.start) < fairTime
+}
+
+// withNetworkDeadline is like context.WithDeadline, but does not blame the nodes for a pause of this
+// process. If the deadline is noticed late, an answer may be waiting to be read, so the context lasts
+// another fairTime. Its cause is the usual error of a context.
+func withNetworkDeadline(ctx context.Context, end time.Time) (context.Context, context.CancelFunc) {
+	strict, cancelStrict := context.WithDeadline(ctx, end)
+	lenient, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(strict, func() {
+		if strict.Err() == context.DeadlineExceeded && time.Since(end) >= noticedLate {
+			sleep(lenient, fairTime)
+		}
+		cancel(strict.Err())
+	})
+	return lenient, func() {
+		stop()
+		cancelStrict()
+		cancel(nil)
+	}
 }
 
 // sleep waits until d has passed or ctx has ended, and reports whether ctx is still alive.

@@ -7,7 +7,7 @@ import { hasFailedOpen, isReply, type Message, type Outcome, type Reply, type Se
 import type { Node } from "./node.js";
 import type { Nodes } from "./nodes.js";
 import { type Outage, showsWorkingCluster } from "./outage.js";
-import { networkTimeout } from "./timeout.js";
+import { LATE_MS, networkTimeout } from "./timeout.js";
 
 /** The pause after all nodes have failed. It doubles with each round. */
 const PAUSE_MIN_MS = 10;
@@ -48,11 +48,15 @@ export interface Cluster {
 /** The call's own timeout ended before the nodes had a chance. Admitting it would let callers bypass their limits. */
 export class TooHastyError extends UnavailableError {}
 
+/** The call has lost its time inside this process. Admitting it would let a flood of requests lift their limit. */
+export class CrowdedOutError extends UnavailableError {}
+
 export class Call {
   readonly spec: CallSpec;
   readonly #cluster: Cluster;
   readonly #signal: AbortSignal | undefined;
   readonly #timeoutMs: number;
+  readonly #startedAt = performance.now();
   readonly #waitEnd: number;
   #deadline: number;
   readonly #failures = new Failures();
@@ -62,6 +66,10 @@ export class Call {
   /** The answer of a policy that failed open. The call returns it unless a decision follows. */
   #keptReply: Reply | undefined;
   #hasTimedOut = false;
+  /** An attempt has failed because of this process, not because of its node. */
+  #wasCrowdedOut = false;
+  /** When the current attempt got a connection. */
+  #sentAt: number | undefined;
   #hasReloadedCredentials = false;
   #isClosed = false;
   /** Ends the current attempt or pause. */
@@ -85,8 +93,7 @@ export class Call {
     for (;;) {
       this.#throwIfCancelled();
       const now = performance.now();
-      const isUnsafe = this.#failures.mayHaveHappened && !this.spec.isRepeatable;
-      if (now >= this.#deadline || isUnsafe || this.isReleased(now)) return this.#giveUp(now);
+      if (now >= this.#deadline || !this.#mayContinue(now) || this.isReleased(now)) return this.#giveUp(now);
       credentials.poll(now);
       const node = nodes.next(this.#tried, now);
       if (!node) {
@@ -99,8 +106,9 @@ export class Call {
       if (isReply(outcome) && outcome.status === 401 && (await this.#hasNewCredentials(authorization, tls))) continue;
       if (showsWorkingCluster(outcome)) this.#cluster.outage.end();
       if (isReply(outcome) && isAnswer(outcome)) return this.#accept(node, outcome);
+      this.#wasCrowdedOut ||= this.#isCrowdedOut(node, outcome, answerBy, now);
       this.#recordFailure(node, outcome, now);
-      if (isReply(outcome) && hasFailedOpen(outcome)) {
+      if (isReply(outcome) && hasFailedOpen(outcome) && !this.#wasCrowdedOut) {
         if (!this.#mayStillGetDecision(answerBy)) return outcome;
         this.#keptReply = outcome;
       }
@@ -128,6 +136,14 @@ export class Call {
     if (this.#isClosed) throw new AbortError("the client is closed", mayHaveHappened, true);
   }
 
+  /** Whether another attempt is safe, and has a chance of a better answer. */
+  #mayContinue(now: number): boolean {
+    const { mayHaveHappened, wasDeclined, isClusterFull } = this.#failures;
+    if (this.spec.isRepeatable) return !(isClusterFull && this.spec.failsOpen);
+    if (mayHaveHappened || isClusterFull) return false;
+    return !wasDeclined || this.#cluster.nodes.all.some((node) => node.isHealthy(now));
+  }
+
   #giveUp(now: number): Reply {
     if (this.#keptReply) return this.#keptReply;
     const { nodes, outage } = this.#cluster;
@@ -143,6 +159,9 @@ export class Call {
         mayHaveHappened,
         code,
       );
+    }
+    if (this.#wasCrowdedOut) {
+      throw new CrowdedOutError(`this process is too busy to send it in time: ${reason}`, mayHaveHappened, code);
     }
     throw new UnavailableError(reason ?? "the timeout is too short", mayHaveHappened, code);
   }
@@ -185,7 +204,12 @@ export class Call {
     // A combined request is answered as late as its most patient check allows, which may be why this one timed out.
     const isCombined = spec.purpose === "check" && this.#cluster.combine && !this.#hasTimedOut;
     const sender = isCombined ? node.combiner : node;
-    return this.#send(sender, answerBy === undefined ? message : { ...message, answerBy }, now);
+    this.#sentAt = undefined;
+    const body = () => {
+      this.#sentAt = performance.now();
+      return message.body();
+    };
+    return this.#send(sender, { ...message, body, answerBy }, now);
   }
 
   #send(sender: Sender, message: Message, now: number): Promise<Outcome> {
@@ -210,8 +234,20 @@ export class Call {
     nodes.answered(node, reply.role);
     const isDecision = reply.status === 200 || reply.status === 429;
     if (!isDecision) return this.#keptReply ?? reply;
+    node.decidedAt = performance.now();
     if (this.spec.domain !== undefined) outage.decided(this.spec.domain);
     return reply;
+  }
+
+  /** Whether an attempt was stuck in the client's queue, while its node decided others or the event loop was blocked. */
+  #isCrowdedOut(node: Node, outcome: Outcome, answerBy: number | undefined, startedAt: number): boolean {
+    const now = performance.now();
+    const isDeciding = node.decidedAt > this.#startedAt;
+    if (!isReply(outcome) && outcome.kind === "crowded") return isDeciding;
+    const end = startedAt + this.#attemptMs(startedAt);
+    const hasTimedOut = isReply(outcome) ? now >= (answerBy ?? end) : outcome.kind === "interrupted" && now >= end;
+    const wasQueued = (this.#sentAt ?? now) - startedAt >= Math.min(FAIR_TIME_MS, this.#timeoutMs / 4);
+    return hasTimedOut && wasQueued && (isDeciding || now - end >= LATE_MS);
   }
 
   #recordFailure(node: Node, outcome: Outcome, startedAt: number): void {

@@ -10,7 +10,7 @@ import {
   readEvents,
 } from "./accounts.js";
 import { Backlog } from "./backlog.js";
-import { type CallSpec, TooHastyError } from "./call.js";
+import { type CallSpec, CrowdedOutError, TooHastyError } from "./call.js";
 import { Caller } from "./caller.js";
 import { detached } from "./context.js";
 import { type Decision, DeniedError, plainDecision, readDecision, readReport } from "./decision.js";
@@ -31,7 +31,6 @@ import type {
   ReportOptions,
   ReserveOptions,
 } from "./options.js";
-import { isCodeOfWorkingCluster } from "./outage.js";
 import { Reservation, zeros } from "./reservation.js";
 import { Warnings, warningsByClient } from "./warnings.js";
 
@@ -209,8 +208,7 @@ export class Client implements Limiter {
       await refund();
     } catch (error) {
       this.#warnings.warn("an unanswered reservation may stay charged", error);
-      // A full cluster has reserved nothing, and rejects so many requests that they would crowd out the settlements.
-      if (error instanceof UnavailableError && !isCodeOfWorkingCluster(error.code)) this.#backlog.add(refund, ttlMs);
+      if (error instanceof UnavailableError) this.#backlog.add(refund, ttlMs);
     }
   }
 
@@ -230,5 +228,6 @@ function decisionIn(result: Decision | Reservation): Decision {
 /** Returns the decision that `onUnavailable` chooses for an `UnavailableError`. Rethrows all other errors. */
 function decideWithoutNodes(error: unknown, onUnavailable: OnUnavailable, hits: number): Decision {
   if (!(error instanceof UnavailableError) || error instanceof TooHastyError || onUnavailable === "throw") throw error;
-  return { ...plainDecision(onUnavailable === "allow", hits), unavailable: true, error };
+  const isAdmitted = onUnavailable === "allow" && !(error instanceof CrowdedOutError);
+  return { ...plainDecision(isAdmitted, hits), unavailable: true, error };
 }

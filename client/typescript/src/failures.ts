@@ -1,4 +1,4 @@
-import { codeOf, hasFailedOpen, isReply, type Outcome, reasonOf } from "./messages.js";
+import { codeOf, hasFailedOpen, isDeclined, isFull, isReply, type Outcome, reasonOf } from "./messages.js";
 import type { Node } from "./node.js";
 
 /** The codes which say that a request may have taken effect. */
@@ -11,6 +11,11 @@ export class Failures {
   /** Holds for all attempts that may have arrived. */
   code: string | undefined;
   mayHaveHappened = false;
+  /** A node has left the call to the others. */
+  wasDeclined = false;
+  /** By the latest reply. */
+  isClusterFull = false;
+  #mayHaveArrived = false;
   /** The nodes that failed before the call stopped waiting for them. */
   readonly #failedNodes: Node[] = [];
 
@@ -22,8 +27,11 @@ export class Failures {
     if (this.reason === undefined || mayHaveArrived || !isInterrupted) this.reason = describeFailure(node, outcome);
     if (!mayHaveArrived) return;
     const code = isReply(outcome) ? codeOf(outcome) : undefined;
-    this.code = this.mayHaveHappened ? commonCode(this.code, code) : code;
-    this.mayHaveHappened = true;
+    this.code = this.#mayHaveArrived ? commonCode(this.code, code) : code;
+    this.#mayHaveArrived = true;
+    this.isClusterFull = isReply(outcome) && isFull(outcome);
+    if (isReply(outcome) && isDeclined(outcome)) this.wasDeclined = true;
+    else if (!this.isClusterFull) this.mayHaveHappened = true;
   }
 
   hasFailed(node: Node): boolean {

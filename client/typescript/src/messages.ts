@@ -6,6 +6,8 @@ export const CHECK_PATH = "/v1/check";
 /** A node may hang up on a body that is too long, which would pass for an outage. No valid check has 1 MiB. */
 const CHECK_BYTES_MAX = 1 << 20;
 const OTHER_BYTES_MAX = 256 << 10;
+const DECLINING_CODES = new Set<string | undefined>(["not_joined", "not_ready", "removed", "overloaded"]);
+const FULL_CODES = new Set<string | undefined>(["disk_full", "counters_full", "memory_full"]);
 
 /** Each lane has its own connections, so that its requests never queue behind those of another lane. */
 export type Lane =
@@ -45,8 +47,11 @@ export interface Reply {
 
 /** A request got no response. */
 export interface Failure {
-  /** `"rejected"`: the connection was refused or closed. `"interrupted"`: the call stopped waiting. */
-  kind: "rejected" | "interrupted" | "other";
+  /**
+   * `"rejected"`: the connection was refused or closed. `"interrupted"`: the call stopped waiting. `"crowded"`: the
+   * client's queue is full.
+   */
+  kind: "rejected" | "interrupted" | "crowded" | "other";
   reason: string;
   mayHaveArrived: boolean;
 }
@@ -92,6 +97,16 @@ export function reasonOf({ body }: Reply): string {
 
 export function codeOf({ body }: Reply): string | undefined {
   return typeof body?.code === "string" ? body.code : undefined;
+}
+
+/** Whether nothing was changed, for a reason that concerns only this node. */
+export function isDeclined(reply: Reply): boolean {
+  return reply.status === 503 && DECLINING_CODES.has(codeOf(reply));
+}
+
+/** Whether nothing was changed for a lack of space, which every node would report. */
+export function isFull(reply: Reply): boolean {
+  return FULL_CODES.has(codeOf(reply));
 }
 
 /** Converts the body of a reply with one of `statuses`. If `convert` throws, the reply is not from a node. */

@@ -24,6 +24,8 @@ export class Node implements Sender {
   /** What its name resolves to: at most one address of each family. Undefined until the name is resolved. */
   addresses: LookupAddress[] | undefined;
   failedAt = -Infinity;
+  /** When the client last got a decision from it. */
+  decidedAt = -Infinity;
   /** The start of the oldest request since its last response, or Infinity. Giving up on a request changes nothing. */
   silentSince = Infinity;
   #answeredAt = -Infinity;

@@ -6,7 +6,7 @@
 import { randomUUID } from "node:crypto";
 import { backgroundTimer } from "./context.js";
 import type { Credentials } from "./credentials.js";
-import { CHECK_PATH, codeOf, hasFailedOpen, isReply, type Outcome, post } from "./messages.js";
+import { CHECK_PATH, codeOf, hasFailedOpen, isFull, isReply, type Outcome, post } from "./messages.js";
 import type { Nodes } from "./nodes.js";
 import type { Warnings } from "./warnings.js";
 
@@ -20,13 +20,6 @@ const TIMER_LATE_MAX_MS = 2000;
 /** After this long without a call, the program may be about to exit. */
 const QUIET_MS = 1000;
 const FORGET_AFTER_MS = 60_000;
-/** A cluster that sends these codes still denies other requests. */
-const CODES_OF_WORKING_CLUSTER = new Set<string | undefined>([
-  "disk_full",
-  "counters_full",
-  "memory_full",
-  "older_members",
-]);
 
 export interface OutageSettings {
   nodes: Nodes;
@@ -173,10 +166,7 @@ function isAnswerToProbe(outcome: Outcome): boolean {
   return isReply(outcome) && outcome.status < 500 && outcome.status !== 408 && !hasFailedOpen(outcome);
 }
 
+/** A cluster that sends these codes still denies other requests. */
 export function showsWorkingCluster(outcome: Outcome): boolean {
-  return isReply(outcome) && isCodeOfWorkingCluster(codeOf(outcome));
-}
-
-export function isCodeOfWorkingCluster(code: string | undefined): boolean {
-  return CODES_OF_WORKING_CLUSTER.has(code);
+  return isReply(outcome) && (isFull(outcome) || codeOf(outcome) === "older_members");
 }

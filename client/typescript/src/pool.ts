@@ -113,7 +113,7 @@ function refuse(done: Done): Cancel {
   let isCancelled = false;
   // Unlike a timer, this cannot come after the caller's timeout.
   queueMicrotask(() => {
-    if (!isCancelled) done({ kind: "other", reason: "too many calls are waiting for it", mayHaveArrived: false });
+    if (!isCancelled) done({ kind: "crowded", reason: "too many calls are waiting for it", mayHaveArrived: false });
   });
   return () => {
     isCancelled = true;

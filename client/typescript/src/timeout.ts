@@ -1,7 +1,7 @@
 // A timeout for the network that does not blame the nodes for a busy event loop.
 
 /** A timer that is this late shows that the event loop was blocked, or the process paused. */
-const LATE_MS = 50;
+export const LATE_MS = 50;
 /** What the network gets after that, because the request may not even have been written. */
 const EXTENSION_MS = 100;
 

@@ -176,6 +176,13 @@ test("immutable response gets the headers, and the handler all its arguments", a
   assert.equal(headers.get("ratelimit"), '"quorate/default/default";r=9;t=60');
 });
 
+test("admin port admits nothing, even when failing open", async (t) => {
+  const misdirected = new Client(node.adminUrl, { onUnavailable: "allow", timeoutMs: PATIENCE_MS });
+  t.after(() => misdirected.close());
+  const handler = withRateLimit(misdirected, { countBy: () => "a" }, () => new Response());
+  await assert.rejects(handler(new Request("http://localhost/")), { name: "RefusedError", status: 404 });
+});
+
 // A node hangs up on a body that is too long, which must not pass for an outage.
 test("huge key is invalid, even when failing open", async () => {
   const failOpen = { onUnavailable: "allow" };

@@ -7,8 +7,8 @@ import { connect } from "node:net";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { Client, InvalidArgumentError, UnavailableError } from "quorate-client";
-import { virtualClock } from "./clock.mjs";
-import { admitAll, freePort, PACKAGE, recordingLogger, scriptedNode } from "./servers.mjs";
+import { settleSockets, virtualClock } from "./clock.mjs";
+import { admission, admitAll, freePort, PACKAGE, recordingLogger, scriptedNode } from "./servers.mjs";
 
 const frozen = () => undefined;
 const noLeader = () => [503, { error: "no leader", code: "deadline_exceeded" }];
@@ -238,3 +238,25 @@ test("settlement is given up with a warning once it is too late", async (t) => {
   await clock.advance(50);
   assert.match(logger.lines.at(-1), /given up on a settlement/);
 });
+
+for (const meanwhile of ["silence", "a decision", "a blocked event loop"]) {
+  const isAdmitted = meanwhile === "silence";
+  test(`check that times out in the queue is ${isAdmitted ? "admitted" : "denied"} after ${meanwhile}`, async (t) => {
+    let answer;
+    const handle = ({ body }) => (body.domain === "quick" ? new Promise((resolve) => (answer = resolve)) : undefined);
+    const { node, clock, client } = await setUp(t, handle, { combine: false });
+    const decided = client.check("a", { domain: "quick" });
+    for (let count = 0; count < 64; count++) client.check("has a connection").catch(() => {});
+    while (node.requests.length < 64) await settleSockets();
+    const queued = client.check("queued", { timeoutMs: 400 });
+    clock.skip(1);
+    if (meanwhile === "a decision") {
+      answer([200, admission("a")]);
+      await decided;
+    }
+    decided.catch(() => {});
+    if (meanwhile === "a blocked event loop") clock.block(1000);
+    const { admitted, unavailable, error } = (await clock.measure(queued)).value;
+    assert.deepEqual([admitted, unavailable, error.mayHaveHappened], [isAdmitted, true, false]);
+  });
+}
