@@ -18,7 +18,6 @@ from anyio.from_thread import start_blocking_portal
 
 from quorate import AsyncClient, Client, Decision, RequestRejected, Unavailable
 from quorate._combiner import Combiner
-from quorate._steps import now
 
 from .cluster import Cluster
 from .gate import ADMITTED, Arrival, Gate
@@ -196,20 +195,7 @@ def test_combining_continues_after_a_rejection(
     callers.combined("c", "d")
 
 
-def test_check_that_a_pause_kept_from_being_sent_gets_its_time_again(
-    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    callers.in_flight()
-    monkeypatch.setattr("quorate._steps.now", lambda: now() + 2 * TIMEOUT)
-    callers.client._timeout = 0.5
-    callers.check("paused")
-    assert gate.next().clients == "paused"
-
-
-def test_check_whose_time_ends_while_it_is_collected_is_never_sent(
-    callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("quorate._steps.LATE_SECONDS", PATIENCE)
+def test_check_whose_time_ends_while_it_is_collected_is_never_sent(callers: Callers, gate: Gate) -> None:
     _, lone = callers.in_flight()
     callers.collect("a")
     callers.client._timeout = 0.5

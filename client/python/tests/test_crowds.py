@@ -85,7 +85,7 @@ def test_crowd_outlasts_the_timeout_while_nodes_answer(monkeypatch: pytest.Monke
 @pytest.mark.usefixtures("two_turns")
 def test_crowd_without_answers_gives_up_and_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorate._queues.WAITING_MAX", 5)
-    monkeypatch.setattr("quorate._step_loop.LATE_SECONDS", PATIENCE)
+    monkeypatch.setattr("quorate._step_loop.LATE_SHARE", PATIENCE)
 
     async def main(url: str) -> list[str]:
         async with AsyncClient(url, timeout=1) as client:

@@ -90,3 +90,10 @@ def test_requests_without_a_decision_get_503(serve: Serve) -> None:
     assert server.get("/").status_code == 503
     # Without descriptors nothing is asked.
     assert server.get("/healthy").status_code == 404
+
+
+def test_service_that_the_nodes_refuse_does_not_fail_open(cluster: Cluster) -> None:
+    app, client = FastAPI(), AsyncClient(cluster.admin_urls, timeout=10, on_unavailable="allow")
+    app.add_middleware(RateLimitMiddleware, client=client, count_by=lambda _: "a")
+    with pytest.raises(RequestRejected, match="404"):
+        TestClient(app).get("/")

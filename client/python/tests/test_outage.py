@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import multiprocessing
 import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 
 import pytest
 
@@ -193,7 +191,8 @@ def test_child_of_a_fork_asks_the_nodes_itself(connect: Connect, gate: Gate) -> 
     assert child.exitcode == 0
 
 
-def test_waiting_reservation_is_released_and_a_late_grant_is_refunded(connect: Connect, gate: Gate) -> None:
+@pytest.mark.parametrize("connect", ["threads"], indirect=True)
+def test_grant_to_a_thread_that_still_waits_for_quota_is_refunded(connect: Connect, gate: Gate) -> None:
     caller = connect(gate.url, on_unavailable="allow")
 
     def work() -> bool:
@@ -204,6 +203,7 @@ def test_waiting_reservation_is_released_and_a_late_grant_is_refunded(connect: C
         reservation, request = pool.submit(work), gate.next()
         fail(caller, gate)
         assert reservation.result(PATIENCE / 2)
+    gate.next().answer(429, DENIED)
     request.answer(200, {**ADMITTED, "hold": {"id": "late", "expiresInSeconds": 60}})
     refund = gate.next()
     assert (refund.path, refund.body) == ("/v1/holds/late/settle", {"hits": 0, "costs": {"tokens": 0}})
@@ -226,7 +226,7 @@ def test_released_call_makes_no_attempt_after_the_outage(
         reservation, _ = pool.submit(work), gate.next()
         moments.append(0)
         assert reservation.result(PATIENCE / 2)
-    assert len(gate.arrivals) == 1
+    assert sum("wait" in arrival.body for arrival in gate.arrivals) == 1
 
 
 def test_only_call_of_a_worker_finds_the_outage_while_it_waits(
@@ -260,15 +260,6 @@ def test_flood_that_fills_the_queue_does_not_fail_open(
     assert (decision.admitted, decision.is_unavailable, "wait already" in decision.error) == (False, True, True)
     with pytest.raises(Denied, match="wait already"), caller.reserve("a", wait=1):
         pass
-
-
-def test_denial_that_a_paused_process_reads_late_is_a_denial(
-    connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    check, request = connect(gate.url, on_unavailable="allow").check("a"), gate.next()
-    monkeypatch.setattr("quorate._http.time", SimpleNamespace(monotonic=lambda: math.inf))
-    request.answer(429, DENIED)
-    assert (check.result().admitted, check.result().is_unavailable) == (False, False)
 
 
 @pytest.mark.parametrize("combine", [True, False])

@@ -208,7 +208,9 @@ def test_wait_for_quota_is_not_restarted_after_a_failure(cluster: Cluster) -> No
 
 
 def test_renewal_leaves_a_frozen_node_in_time_for_the_granted_ttl(client: Client) -> None:
-    reservation = Reservation(client._nodes, client._warnings, {"hits": 1}, 3600, 1, 0, "deny", timeout=60)
+    reservation = Reservation(
+        client._nodes, client._warnings, client._backlog, {"hits": 1}, 3600, 1, 0, "deny", timeout=60
+    )
     # A policy's `holdTimeout` can shorten the TTL.
     reservation._path, reservation._until = "/v1/holds/h", now() + 2
     steps = reservation._keep()

@@ -11,8 +11,10 @@ import httpx
 import pytest
 from werkzeug.test import Client as Browser
 
-from quorate import AsyncClient, Client, WSGIRateLimitMiddleware, header
+from quorate import AsyncClient, Client, RequestRejected, WSGIRateLimitMiddleware, header
 from quorate.wsgi import Environ, StartResponse
+
+from .cluster import Cluster
 
 
 def welcome(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -57,6 +59,13 @@ def test_requests_without_a_decision_get_503_unless_they_have_no_limit() -> None
     with Client("http://127.0.0.1:1") as client:
         app = WSGIRateLimitMiddleware(welcome, client, lambda environ: environ.get("HTTP_USER"))
         assert (get(app, HTTP_USER="a").status_code, get(app).status_code) == (503, 200)
+
+
+def test_service_that_the_nodes_refuse_does_not_fail_open(cluster: Cluster) -> None:
+    with Client(cluster.admin_urls, timeout=10, on_unavailable="allow") as client:
+        app = WSGIRateLimitMiddleware(welcome, client, lambda _: "a")
+        with pytest.raises(RequestRejected, match="404"):
+            app({}, lambda *_: None)
 
 
 def test_two_middlewares_list_both_limits(client: Client, name: str) -> None:

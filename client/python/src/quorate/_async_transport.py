@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
+from dataclasses import replace
 from typing import TypeVar
 
 import anyio
@@ -15,10 +16,11 @@ from ._calls import Call
 from ._combiner import Combiner
 from ._connections import Connections
 from ._holding import Holding
-from ._http import REQUEST_SENT, Exchange, Options, for_one_connection
+from ._http import REQUEST_BEGUN, REQUEST_SENT, Exchange, Options, for_one_connection
 from ._io import Signal, Work
 from ._probes import ask_skipped_nodes
 from ._queues import Places, Queues
+from ._request_timeout import RequestTimeout
 from ._step_loop import take_steps
 from ._steps import NO_ANSWER, Failure, Reply, Send, Steps
 from .errors import ClientClosed
@@ -49,7 +51,9 @@ class TaskSignal:
 class AsyncTransport:
     """What an `AsyncClient` has in one event loop: connections, queues, and what it holds."""
 
-    def __init__(self, options: Options, combine: bool) -> None:
+    def __init__(self, options: Options, combine: bool, loop: asyncio.AbstractEventLoop | None) -> None:
+        self._loop = loop
+        """None in Trio."""
         self._options = options
         self._connections = Connections(lambda tls: httpx.AsyncClient(**for_one_connection(tls)))
         self._queues = Queues(options.nodes)
@@ -99,25 +103,29 @@ class AsyncTransport:
 
     async def send(self, step: Send, places: Places | None) -> Reply | Failure:
         """As `Io.send`."""
+        ask_skipped_nodes(self._options, step.node)
+        exchange = Exchange(self._options, step, has_own_timeout=self._loop is not None)
+        connection, reply = self._connections.take(step.node, self._options.trust.context()), None
+        timeout = RequestTimeout(self._loop, step)
 
-        async def end_turn_when_sent(event: str, _: object) -> None:
-            if places and event == REQUEST_SENT:
+        async def trace(event: str, _: object) -> None:
+            if event == REQUEST_BEGUN:
+                timeout.note_connected()
+            elif event == REQUEST_SENT and step.is_waiting and places:
                 places.note_progress()
                 places.end_turn()
 
-        ask_skipped_nodes(self._options, step.node)
-        exchange = Exchange(self._options, step)
-        connection, reply = self._connections.take(step.node, self._options.trust.context()), None
         try:
-            async with connection.stream(**exchange.begin(end_turn_when_sent)) as response:
-                async for part in response.aiter_raw():
-                    exchange.add(part)
+            with timeout.running():
+                async with connection.stream(**exchange.begin(trace)) as response:
+                    async for part in response.aiter_raw():
+                        exchange.add(part)
             reply = exchange.reply(response)
             if places and reply.status not in NO_ANSWER:
                 places.note_progress()
             return reply
         except httpx.TransportError as error:
-            return exchange.failure(error)
+            return replace(exchange.failure(error), stalled=timeout.stalled)
         finally:
             await _close(self._connections.give_back(connection, is_intact=reply is not None))
 

@@ -105,7 +105,7 @@ class Call:
             self._outage.note_call(self._domain)
 
     def note_attempt(self, event: Event) -> None:
-        """Notes how an attempt has ended. None if it was cancelled, or handed back from a combined request."""
+        """Notes how an attempt has ended. None if it was cancelled."""
         if self._operation is None:
             return
         if is_decision(event):

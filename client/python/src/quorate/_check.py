@@ -87,11 +87,12 @@ def check_body(
 def check(
     nodes: Nodes, warnings: Warnings, slow: SlowChecks, body: dict[str, Any], choice: OnUnavailable, timeout: float
 ) -> Steps[Decision]:
-    """Counts a request. Without an id it is sent again only if it surely did not arrive."""
+    """Counts a request. Without an id it is sent again only if it surely changed nothing."""
     check_choice(choice)
     hits = body["hits"]
     only_reads = hits == 0 and not any(body.get("costs", {}).values())
-    request = Request("POST", "/v1/check", body, is_repeatable="id" in body or only_reads, is_check=True)
+    is_repeatable = "id" in body or only_reads
+    request = Request("POST", "/v1/check", body, is_repeatable, is_check=True, fails_open=choice == "allow")
     try:
         left = yield from turn("check", timeout)
         # The client may have learned this while the check was waiting for its turn.

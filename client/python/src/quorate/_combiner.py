@@ -15,11 +15,12 @@ from contextvars import Context
 from dataclasses import replace
 
 from ._combined import Outcome, combine, is_from_older_node, split
+from ._countdown import Countdown
 from ._io import Io
 from ._nodes import Node
 from ._patience import Patience
 from ._queues import Places
-from ._steps import NO_ANSWER, Failure, Reply, Send
+from ._steps import NO_ANSWER, Failure, HandedBack, Reply, Send
 
 COLLECT_SECONDS_MAX = 0.005
 """How long a batch waits for a request in flight, so that a stalled one delays nobody."""
@@ -39,7 +40,7 @@ class Check:
 
     def __init__(self, step: Send) -> None:
         self.step = step
-        self.deadline = time.monotonic() + step.timeout
+        self.countdown = Countdown(step.timeout)
         self.batch: Batch | None = None
         self.outcome: Outcome | Exception = None
         """What the caller gets if it stops waiting now."""
@@ -70,21 +71,26 @@ class Combiner:
         self._collecting: dict[Node, Batch] = {}
         self._older_until: dict[Node, float] = {}
 
-    async def send(self, step: Send, places: Places, patience: Patience) -> Outcome:
-        """Returns what `Io.send` would return for this check, or None if it still needs a request of its own."""
+    async def send(self, step: Send, places: Places, patience: Patience) -> Reply | Failure | HandedBack:
+        """Returns what `Io.send` would return for this check, unless it still needs a request of its own."""
         check = Check(step)
         try:
             self._join(check, patience.io)
             if check.batch is None:
                 return await patience.send(step, places)
-            await patience.wait(check.batch.ended, check.deadline - time.monotonic())
+            while (seconds := check.countdown.tick()) and not (check.batch.ended.is_set() or patience.is_over()):
+                await patience.wait(check.batch.ended, seconds)
         finally:
             self._leave(check)
 
         outcome = check.outcome
         if isinstance(outcome, Exception):
             raise outcome
-        if isinstance(outcome, Reply) and outcome.status not in NO_ANSWER:
+        if outcome is None:
+            return HandedBack(check.countdown.left)
+        if isinstance(outcome, Failure):
+            return replace(outcome, stalled=check.countdown.stalled)
+        if outcome.status not in NO_ANSWER:
             places.note_progress()
         return outcome
 
@@ -154,10 +160,10 @@ class Combiner:
         await batch.due.wait(batch.collect_until - time.monotonic())
         with self._mutex:
             self._close(batch)
-            now = time.monotonic()
-            checks = [check for check in batch.waiting if check.deadline > now]
+            checks = [check for check in batch.waiting if check.countdown.left > 0]
             if not checks:
                 return
+            timeout = max(check.countdown.left for check in checks)
             batch.is_sent = True
             is_single = len(checks) == 1
             unanswered = Failure(
@@ -167,7 +173,6 @@ class Combiner:
                 check.outcome = unanswered
 
         steps = [check.step for check in checks]
-        timeout = max(check.deadline for check in checks) - now
         try:
             answer = await io.send(replace(steps[0], timeout=timeout) if is_single else combine(steps, timeout), None)
         except Exception as error:

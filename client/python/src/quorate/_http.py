@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import ssl
 import time
 from collections.abc import Callable
@@ -16,6 +17,8 @@ from ._steps import Failure, Reply, Send
 
 REPLY_BYTES_MAX = 16 << 20
 """More than the longest answer of a node, which lists the limits of a request with the most counters."""
+REQUEST_BEGUN = "http11.send_request_headers.started"
+"""What httpx reports to `trace` when it has a connection, and before it writes to it."""
 REQUEST_SENT = "http11.send_request_body.complete"
 """What httpx reports to `trace` when it has written a request."""
 NEVER_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
@@ -42,16 +45,18 @@ def for_one_connection(tls: ssl.SSLContext) -> dict[str, Any]:
 class Exchange:
     """One request, and its answer of bounded size within a bounded time. It notes whether the node is silent."""
 
-    def __init__(self, options: Options, step: Send) -> None:
+    def __init__(self, options: Options, step: Send, has_own_timeout: bool = False) -> None:
+        """With `has_own_timeout`, the caller bounds the time."""
         self._options = options
         self._step = step
-        self._deadline = time.monotonic() + step.timeout
+        self._has_own_timeout = has_own_timeout
+        self._deadline = math.inf
         self._content = bytearray()
 
     def begin(self, trace: Callable[[str, object], object] | None = None) -> dict[str, Any]:
-        """Returns the request as httpx takes it. Its timeouts bound the single operations, and `add` bounds the whole.
+        """Returns the request as httpx takes it. Its timeouts bound the single operations, and `add` bounds the body.
 
-        `trace` follows a request whose answer the node may keep back, because its turn must end before that.
+        `trace` follows a request that has its own timeout, or whose turn must end before the node answers.
         """
         step, url = self._step, httpx.URL(self._step.url)
         headers = dict(step.headers)
@@ -64,27 +69,29 @@ class Exchange:
             # The node's certificate is for the name.
             headers["host"], extensions["sni_hostname"] = url.netloc.decode(), url.raw_host.decode()
             url = url.copy_with(host=step.node.address)
-        if step.is_waiting:
+        if step.is_waiting or self._has_own_timeout:
             extensions["trace"] = trace
-        else:
+        if not step.is_waiting:
             self._options.nodes.note_sent(step.node)
+        timeout = httpx.Timeout(step.timeout, connect=step.connect_timeout, pool=step.connect_timeout)
         return {
             "method": step.method,
             "url": url,
             "headers": headers,
             "content": step.content,
-            "timeout": httpx.Timeout(step.timeout, connect=step.connect_timeout, pool=step.connect_timeout),
+            "timeout": None if self._has_own_timeout else timeout,
             "extensions": extensions,
         }
 
     def add(self, part: bytes) -> None:
         """Raises an error if the answer is too long or too slow."""
         # A first part that is read late may have arrived in time, while this process was paused.
-        is_late = bool(self._content) and time.monotonic() > self._deadline
+        if not (self._content or self._has_own_timeout):
+            self._deadline = time.monotonic() + self._step.timeout
         self._content += part
         if len(self._content) > REPLY_BYTES_MAX:
             raise httpx.RemoteProtocolError(f"the answer is longer than {REPLY_BYTES_MAX} bytes")
-        if is_late:
+        if time.monotonic() > self._deadline:
             raise httpx.ReadTimeout(f"the answer took longer than {self._step.timeout:.1f} s")
 
     def reply(self, response: httpx.Response) -> Reply:

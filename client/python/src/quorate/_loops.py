@@ -31,7 +31,7 @@ class Loops:
         if transport is None:
             _forget_closed(transports)
             # Combining needs a task that outlives its caller, and Trio has no nursery for that.
-            transport = transports[loop] = AsyncTransport(self._options, self._combine and loop is not None)
+            transport = transports[loop] = AsyncTransport(self._options, self._combine and loop is not None, loop)
             await Guard.watch(loop, transport)
         return transport
 

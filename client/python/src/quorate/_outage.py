@@ -6,6 +6,7 @@ suspicion outlasts an election, the outage is *known*.
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 import uuid
@@ -16,7 +17,7 @@ from ._http import Options
 from ._nodes import Node
 from ._probes import probe
 from ._process import start_thread
-from ._steps import Event, Reply, Request
+from ._steps import FULL_CODES, Event, Reply, Request
 from ._warnings import log
 
 KNOWN_AFTER_MIN = 3.5
@@ -34,7 +35,7 @@ IDLE_MAX = 60.0
 """Seconds without a call after which the suspicion is forgotten."""
 RESOLVE_EVERY = 1.0
 """The nodes may come back at other addresses."""
-STILL_DECIDING = frozenset({"disk_full", "counters_full", "memory_full", "older_members"})
+STILL_DECIDING = FULL_CODES | {"older_members"}
 """With these errors the cluster still denies other requests, so failing open for all of them would be wrong."""
 
 
@@ -79,6 +80,8 @@ class Outage:
         self._probe_id = uuid.uuid4().hex
         self._probes = threading.BoundedSemaphore(PROBES_MAX)
         self._turn = 0
+        self.decided_at = -math.inf
+        """When a node last decided a call."""
 
     def note_call(self, domain: str) -> None:
         """Notes that a call which fails open begins."""
@@ -90,7 +93,7 @@ class Outage:
 
     def note_decision(self, domain: str) -> None:
         """Notes that a node has decided a call."""
-        self._domain = domain
+        self._domain, self.decided_at = domain, time.monotonic()
         if self._since is not None:
             self.end()
 

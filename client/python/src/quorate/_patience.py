@@ -6,29 +6,29 @@ import contextvars
 import math
 import threading
 import time
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
 
 from ._io import Io, Signal
 from ._outage import Outage
 from ._queues import Places
-from ._steps import Failure, Reply, Send, Steps
-from .errors import ClientClosed
+from ._steps import Failure, Reply, Send
 
 
 class Patience:
     """Waits and sends for one call."""
 
-    def __init__(self, io: Io, released_by: Outage | None, take: Callable[[Steps[None]], Awaitable[None]]) -> None:
+    def __init__(self, io: Io, released_by: Outage | None) -> None:
         self.io = io
         self._outage = released_by
-        self._take = take
-        """Takes steps that do not belong to the call."""
+        self._began_at = time.monotonic()
         self._is_released = False
 
     def is_over(self) -> bool:
         """Whether the call must not wait any more."""
         return self._seconds_left() == 0
+
+    def has_seen_decisions(self) -> bool:
+        """Whether the call fails open, and nodes have decided other calls since it began."""
+        return self._outage is not None and self._outage.decided_at > self._began_at
 
     def _seconds_left(self) -> float:
         # A release is final. Another attempt could get the very reservation that `Send.undo` gives back.
@@ -67,9 +67,9 @@ class Patience:
                 outcome = await self.io.send(step, places)
             except Exception as error:
                 outcome = error
+            # A thread cannot be cancelled, so its request may still wait for quota at the node, and get it.
             if not first.acquire(blocking=False) and step.undo and isinstance(outcome, Reply):
-                with suppress(ClientClosed):
-                    await self._take(step.undo(outcome))
+                step.undo(outcome)
 
         ended = self.io.signal()
         try:
@@ -80,9 +80,7 @@ class Patience:
             await self.wait(ended, math.inf)
         finally:
             has_left = first.acquire(blocking=False)
-            # A node that recovers may still grant the request, and only its reply says what to give back.
-            if not (self._is_released and step.undo):
-                cancel()
+            cancel()
         if has_left:
             return unanswered
         if isinstance(outcome, Exception):

@@ -4,17 +4,24 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Mapping
+from contextlib import suppress
+from functools import partial
 from typing import Any
 
+from ._backlog import Backlog
 from ._check import OnUnavailable, check_seconds, decide_alone, new_id
 from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whole
 from ._holding import TTL_MIN, Holding
 from ._mistakes import warn_of_uncounted_units, warn_of_unused_amounts, warn_of_unused_costs, warn_of_unused_hits
 from ._nodes import Nodes
-from ._steps import Pause, Purpose, Reply, Request, Steps, call, duration, insist, line_up, turn
+from ._process import PerProcess
+from ._steps import Pause, Reply, Request, Steps, call, duration, insist, line_up, turn
 from ._warnings import Warnings, log
 from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled
 from .errors import Denied, QuorateError, RequestRejected, Unavailable
+
+ABANDON_SECONDS = 1.0
+"""The timeout of each request with which an interrupted caller gives a reservation back."""
 
 
 class Reservation(Holding):
@@ -29,6 +36,7 @@ class Reservation(Holding):
         self,
         nodes: Nodes,
         warnings: Warnings,
+        backlog: PerProcess[Backlog],
         body: dict[str, Any],
         ttl: float,
         slots: int,
@@ -40,6 +48,7 @@ class Reservation(Holding):
         if body["hits"] < (0 if "costs" in body else 1):
             raise ValueError(f"hits: {body['hits']} cannot be reserved; use 1 or more")
         self._warnings = warnings
+        self._backlog = backlog
         if not 0 <= check_seconds("wait", wait) <= 60:
             raise ValueError(f"wait: {wait} is outside the range; use 0 to 60 seconds")
         self._body = {**body, "id": new_id(), "ttl": duration(ttl), "slots": whole(slots)}
@@ -126,19 +135,21 @@ class Reservation(Holding):
                 raise ValueError(f"unit: {unit!r} cannot be settled; count at most {UNITS_MAX} units in one block")
 
     def _begin(self) -> Steps[Decision]:
-        request = Request("POST", "/v1/holds", self._body, undo=self._undo)
+        request = Request("POST", "/v1/holds", self._body, fails_open=self._choice == "allow", undo=self._undo)
         try:
             wait = yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", self._wait)
-            decision = yield from self._reserve(request, "ask", self._timeout, wait)
+            decision = yield from self._reserve(request, wait)
         except Unavailable as error:
+            if error.may_have_happened:
+                self._backlog.get().add(partial(self._find_and_refund, self._timeout), self._ttl)
             decision = decide_alone(error, self._choice, self._body["hits"])
         self._decision = decision
         if not decision:
             raise Denied(decision)
         return decision
 
-    def _reserve(self, request: Request, purpose: Purpose, timeout: float, wait: float) -> Steps[Decision]:
-        left = yield from turn(purpose, timeout)
+    def _reserve(self, request: Request, wait: float) -> Steps[Decision]:
+        left = yield from turn("ask", self._timeout)
         self._was_sent = True
         reply = yield from call(self._nodes, request, left, wait)
         decision, body = read_decision(reply, self._body["hits"])
@@ -201,32 +212,42 @@ class Reservation(Holding):
         except RequestRejected as error:
             text = "a reservation of %d hits was not settled and stays charged, because a node refused: %s"
             self._warnings.warn(text, self.granted, error)
-        except Unavailable as error:
-            self._warnings.warn("a reservation of %d hits was not settled and stays charged: %s", self.granted, error)
+        except Unavailable:
+            self._backlog.get().add(partial(self._settle_later, request, self._timeout), self._ttl)
 
-    def _undo(self, reply: Reply) -> Steps[None]:
+    def _settle_later(self, request: Request, timeout: float) -> Steps[None]:
+        body = read((yield from call(self._nodes, request, timeout)), 200)
+        warn_of_unused_costs(self._warnings, body.get("unusedCosts", ()))
+
+    def _find_and_refund(self, timeout: float) -> Steps[None]:
+        """The request has an id, so its repetition returns the reservation that it may have made."""
+        reply = yield from call(self._nodes, Request("POST", "/v1/holds", self._body), timeout)
+        # An earlier round, or `_undo`, has refunded it.
+        if reply.error_code() != "reservation_ended" and (refund := self._refund_of(read(reply, 200, 429))):
+            yield from self._settle_later(refund, timeout)
+
+    def _undo(self, reply: Reply) -> None:
         """Refunds a reservation that a node granted after the caller had stopped waiting for it."""
-        try:
-            path = f"/v1/holds/{read(reply, 200)['hold']['id']}/settle"
-        except (KeyError, QuorateError, TypeError):
-            return
+        with suppress(QuorateError):
+            if refund := self._refund_of(read(reply, 200)):
+                self._backlog.get().add(partial(self._settle_later, refund, self._timeout), self._ttl)
+
+    def _refund_of(self, answer: Mapping[str, Any]) -> Request | None:
+        """Returns the settlement that charges nothing, or None if the answer grants nothing."""
+        hold = answer.get("hold")
+        if not isinstance(hold, dict) or "id" not in hold:
+            return None
         costs = {"costs": dict.fromkeys(self._reserved_units, 0)} if self._reserved_units else {}
-        try:
-            read((yield from insist(self._nodes, Request("POST", path, {"hits": 0, **costs}), self._timeout)), 200)
-        except (RequestRejected, Unavailable) as error:
-            self._warnings.warn("a reservation that was granted too late was not refunded and stays charged: %s", error)
+        return Request("POST", f"/v1/holds/{hold['id']}/settle", {"hits": 0, **costs})
 
     def _abandon(self) -> Steps[None]:
         if not self._was_sent:
             return
-        # The request has an id, so this finds the reservation that it made. This must not take long.
-        self._timeout = min(self._timeout, 1.0)
         try:
-            self._decision = yield from self._reserve(
-                Request("POST", "/v1/holds", self._body), "end", self._timeout, wait=0.0
-            )
-        except QuorateError:
+            # The caller is leaving, and may end the process next. So this is tried now, but not for long.
+            left = yield from turn("end", min(self._timeout, ABANDON_SECONDS))
+            yield from self._find_and_refund(left)
+        except Unavailable:
+            self._backlog.get().add(partial(self._find_and_refund, self._timeout), self._ttl)
+        except RequestRejected:
             return
-        # The work never began, so the hits go back too.
-        self._used, self._costs = 0, dict.fromkeys(self._reserved_units, 0)
-        yield from self._end()

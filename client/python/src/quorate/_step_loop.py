@@ -13,10 +13,13 @@ from ._io import Io
 from ._nodes import OVERDUE_SECONDS
 from ._patience import Patience
 from ._queues import Places, Queues
-from ._steps import LATE_SECONDS, Event, Failure, Line, Pause, Send, Steps, Turn
+from ._steps import Event, Failure, Line, Pause, Send, Steps, Turn
 
 T = TypeVar("T")
 
+LATE_SHARE = 0.15
+"""A call that wakes too late by this share of its patience shows that the process or its event loop has stalled."""
+BUSY = Failure("this client is too busy; make fewer calls at the same time", may_have_arrived=False, is_overload=True)
 RELEASED = Failure("no node has decided for several seconds; check the URLs and the nodes", may_have_arrived=False)
 
 
@@ -32,11 +35,7 @@ async def take_steps(
 
     It must await nothing but its arguments, because `SyncTransport` runs it without an event loop.
     """
-
-    def take_other_steps(others: Steps[None]) -> Awaitable[None]:
-        return take_steps(others, None, queues, combiner, io, pause)
-
-    places, patience = Places(queues), Patience(io, call.released_by if call else None, take_other_steps)
+    places, patience = Places(queues), Patience(io, call.released_by if call else None)
     event: Event = None
     try:
         while True:
@@ -81,14 +80,19 @@ async def _queue(step: Turn | Line, queues: Queues, places: Places, patience: Pa
     ticket = places.join(step, woken.set)
     # The calls before it may be stuck at a node that is not overdue yet. One early wake is enough for that.
     seconds_max = OVERDUE_SECONDS
+    late = step.patience * LATE_SHARE
     while seconds := ticket.sleep():
         queues.pass_stuck_calls(ticket)
+        if seconds > 3 * late:
+            # Another is shortly before the end. A stall then either makes it late, or leaves time to read the answers.
+            seconds -= 2 * late
         seconds, seconds_max = min(seconds, seconds_max), math.inf
         wake_at = time.monotonic() + seconds
         await patience.wait(woken, seconds)
-        if time.monotonic() - wake_at > LATE_SECONDS:
+        if time.monotonic() - wake_at > late:
             # The nodes are not to blame that the queue stood still, so its calls must not give up and fail open.
             places.note_progress()
         if patience.is_over():
             return RELEASED
-    return ticket.outcome()
+    outcome = ticket.outcome()
+    return BUSY if outcome is None and isinstance(step, Turn) and patience.has_seen_decisions() else outcome

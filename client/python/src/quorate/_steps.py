@@ -21,8 +21,6 @@ T = TypeVar("T")
 
 RETRY_PAUSE = 0.2
 """Seconds between two rounds through all nodes."""
-LATE_SECONDS = 0.5
-"""A call that wakes this much too late shows that the process was paused, or that its event loop was blocked."""
 NO_ANSWER = frozenset({408, 500, 502, 503, 504})
 """Statuses after which another node may still answer."""
 ROLE = "quorate-role"
@@ -63,7 +61,9 @@ class Request:
     """Whether it has the same effect when it arrives twice."""
     is_check: bool = False
     """Whether it may be combined with other checks."""
-    undo: Callable[[Reply], Steps[None]] | None = None
+    fails_open: bool = False
+    """Whether its caller admits it if no node decides."""
+    undo: Callable[[Reply], None] | None = None
     """Gives back what a reply grants, if it arrives after the caller has stopped waiting."""
     content: bytes = field(init=False)
 
@@ -98,7 +98,7 @@ class Send:
     is_alone: bool = False
     """Whether this check needs a request of its own."""
     headers: tuple[tuple[str, str], ...] = ()
-    undo: Callable[[Reply], Steps[None]] | None = None
+    undo: Callable[[Reply], None] | None = None
     """As `Request.undo`."""
     at: float = field(default_factory=now)
 
@@ -179,11 +179,18 @@ class Reply:
 
     def error_code(self) -> str | None:
         """Returns the `code` in the body of an error, if it has one."""
+        return self._text_in("code")
+
+    def error_text(self) -> str:
+        """Returns the beginning of what the node, or a proxy in front of it, says about an error."""
+        return (self._text_in("error") or self.body[:300].decode(errors="replace"))[:300]
+
+    def _text_in(self, name: str) -> str | None:
         try:
-            code = json.loads(self.body)["code"]
+            text = json.loads(self.body)[name]
         except (KeyError, RecursionError, TypeError, ValueError):
             return None
-        return code if isinstance(code, str) else None
+        return text if isinstance(text, str) else None
 
 
 @dataclass(frozen=True)
@@ -196,11 +203,25 @@ class Failure:
     """Of the error that the node responded with."""
     is_timeout: bool = False
     is_overload: bool = False
-    """A queue of this client was full."""
+    """This client is to blame, and not the nodes."""
+    stalled: float = 0.0
+    """Seconds of the attempt in which the process was paused, or its event loop was blocked."""
+
+
+@dataclass(frozen=True)
+class HandedBack:
+    """No combined request has charged a check, so it needs a request of its own."""
+
+    left: float
+    """Seconds of its timeout."""
 
 
 UNCERTAIN_CODES = frozenset({"deadline_exceeded", "outcome_unknown", "internal"})
 """The codes which say that a request may have taken effect."""
+NODE_CODES = frozenset({"not_joined", "not_ready", "removed", "overloaded"})
+"""With these, nothing was changed, and another node may decide."""
+FULL_CODES = frozenset({"disk_full", "counters_full", "memory_full"})
+"""With these, nothing was changed, and every node would say the same."""
 
 
 @dataclass
@@ -210,6 +231,7 @@ class Attempts:
     may_have_arrived: bool = False
     code: str | None = None
     """It holds for all of them. Most codes promise that nothing was changed, but only for their own attempt."""
+    may_have_happened: bool = False
 
     def add(self, may_have_arrived: bool, code: str | None) -> None:
         if not may_have_arrived:
@@ -219,9 +241,13 @@ class Attempts:
         elif self.code not in UNCERTAIN_CODES and self.code != code:
             self.code = None
         self.may_have_arrived = True
+        self.may_have_happened |= code not in NODE_CODES and code not in FULL_CODES
+
+    def error(self, reason: str, kind: type[Unavailable] = Unavailable) -> Unavailable:
+        return kind(reason, may_have_happened=self.may_have_happened, code=self.code)
 
 
-Event = Reply | Failure | Served | None
+Event = Reply | Failure | HandedBack | Served | None
 Steps = Generator[Send | Pause | Turn | Line, Event, T]
 
 
@@ -295,15 +321,15 @@ def attempt(
         undo=request.undo,
     )
     event = yield send
-    if event is None:
-        event = yield from _resend(send)
+    if isinstance(event, HandedBack):
+        event = yield from _resend(send, event.left)
     if not isinstance(event, Reply):
         nodes.avoid(node)
         return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
     if event.status in NO_ANSWER:
         nodes.avoid(node)
-        text = event.body[:300].decode(errors="replace")
-        return Failure(f"{node.url}: status {event.status}: {text}", may_have_arrived=True, code=event.error_code())
+        reason = f"{node.url}: status {event.status}: {event.error_text()}"
+        return Failure(reason, may_have_arrived=True, code=event.error_code())
     if event.is_undecided:
         nodes.avoid(node)
     else:
@@ -311,27 +337,27 @@ def attempt(
     return event
 
 
-def _resend(send: Send) -> Steps[Event]:
+def _resend(send: Send, left: float) -> Steps[Event]:
     """Sends a check alone that no combined request has charged."""
-    left = send.at + send.timeout - now()
-    if left < -LATE_SECONDS:
-        # No node has had a chance to decide, so the check must not fail open yet.
-        left = send.timeout
-    elif left <= 0:
+    if left <= 0:
         return Failure(f"{send.url}: timed out before the check was sent", may_have_arrived=False, is_timeout=True)
     left = yield from turn("slow", left)
     return (yield replace(send, connect_timeout=min(send.connect_timeout, left), timeout=left, is_alone=True, at=now()))
 
 
-def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> Steps[Reply]:
+def call(
+    nodes: Nodes, request: Request, timeout: float, wait: float = 0.0, attempts: Attempts | None = None
+) -> Steps[Reply]:
     """Sends a request to one node after the other until one answers, as long as that is safe.
 
     A node may keep its answer back for `wait` seconds. Raises `Unavailable` after one round, or `timeout` s later.
+    `attempts` are those of earlier rounds.
     """
     deadline = time.monotonic() + timeout + wait
     order = nodes.in_order()
     reasons: dict[str, None] = {}
-    attempts = Attempts()
+    attempts = attempts or Attempts()
+    kind = Unavailable
     undecided: Reply | None = None
     # A combined request lasts as long as its most patient check, so it could outlast the next attempt too.
     has_timed_out = False
@@ -348,7 +374,7 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
         try:
             outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, is_alone=has_timed_out)
         except Unavailable as error:
-            reasons[str(error)] = None
+            reasons[str(error)], kind = None, type(error)
             break
         if isinstance(outcome, Reply):
             if not _is_worth_repeating(nodes, request, outcome):
@@ -358,14 +384,26 @@ def call(nodes: Nodes, request: Request, timeout: float, wait: float = 0.0) -> S
         reasons[outcome.reason] = None
         attempts.add(outcome.may_have_arrived, outcome.code)
         has_timed_out |= outcome.is_timeout
-        if attempts.may_have_arrived and not request.is_repeatable:
+        deadline += outcome.stalled
+        if attempts.may_have_happened and not request.is_repeatable:
             effect = "taken effect" if request.method == "DELETE" else "been charged"
             reason = f"{outcome.reason}. The request may have {effect}, so it was not repeated"
-            raise Unavailable(reason, code=attempts.code)
+            # A healthy node hangs up on a client that stalls for long before it has sent its request.
+            is_own_fault = outcome.stalled > timeout and not outcome.is_timeout and outcome.code is None
+            raise attempts.error(reason, Overloaded if is_own_fault else Unavailable)
+        if _is_final(nodes, request, outcome):
+            break
     if undecided is not None:
         return undecided
     reason = "; ".join(reasons) or f"the timeout of {timeout} s is over"
-    raise Unavailable(f"no node answered: {reason}", may_have_happened=attempts.may_have_arrived, code=attempts.code)
+    raise attempts.error(f"no node answered: {reason}", kind)
+
+
+def _is_final(nodes: Nodes, request: Request, failure: Failure) -> bool:
+    """Whether a node's error ends the call, although another attempt would be safe."""
+    if failure.code in FULL_CODES:
+        return request.fails_open or not request.is_repeatable
+    return failure.code in NODE_CODES and not request.is_repeatable and not nodes.is_any_healthy()
 
 
 def _is_worth_repeating(nodes: Nodes, request: Request, reply: Reply) -> bool:
@@ -383,16 +421,15 @@ def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "e
     try:
         while True:
             try:
-                return (yield from call(nodes, request, deadline - time.monotonic()))
-            except Unavailable as error:
-                attempts.add(error.may_have_happened, error.code)
+                return (yield from call(nodes, request, deadline - time.monotonic(), attempts=attempts))
+            except Unavailable:
                 if deadline - time.monotonic() <= RETRY_PAUSE:
                     raise
             yield Pause(RETRY_PAUSE)
             yield from turn(purpose, deadline - time.monotonic())
     except Unavailable as error:
-        # The last round does not know of the earlier ones.
-        error.may_have_happened, error.code = attempts.may_have_arrived, attempts.code
+        # The wait for a turn does not know of the rounds before it.
+        error.may_have_happened, error.code = attempts.may_have_happened, attempts.code
         raise
 
 

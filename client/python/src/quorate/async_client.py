@@ -16,6 +16,7 @@ from typing import TypeVar
 import anyio
 
 from ._account_calls import AccountCalls, Keys, period_query
+from ._backlog import Backlog
 from ._calls import SHUTDOWN_POLL, Call, Calls, Observer
 from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report
 from ._credentials import Token, TokenSource, Trust
@@ -25,6 +26,7 @@ from ._lock import Lock
 from ._loops import Loops
 from ._nodes import Nodes
 from ._period_lists import AsyncPeriods, Page
+from ._process import PerProcess
 from ._reservation import Reservation
 from ._slow_checks import SlowChecks
 from ._steps import Steps
@@ -65,6 +67,7 @@ class AsyncClient:
         trust = Trust(self._nodes.use_tls, verify, ca, self._warnings)
         options = Options(self._nodes, None if token is None else Token(token, self._warnings), trust)
         self._calls = Calls(options, self._timeout, on_unavailable, observer, self._warnings)
+        self._backlog = PerProcess(lambda: Backlog(options, self._warnings))
         self._loops = Loops(options, combine)
 
     async def check(
@@ -106,7 +109,9 @@ class AsyncClient:
         body = check_body(descriptors, hits, domain, partial, None, limit, costs)
         choice = self._calls.choice if on_unavailable is None else on_unavailable
         return self._held(
-            lambda: Reservation(self._nodes, self._warnings, body, ttl, slots, wait, choice, self._timeout),
+            lambda: Reservation(
+                self._nodes, self._warnings, self._backlog, body, ttl, slots, wait, choice, self._timeout
+            ),
             lambda: Call(self._calls, "reserve", domain, choice),
         )
 
@@ -240,16 +245,21 @@ class AsyncClient:
         await self._loops.aclose()
         if self._calls.is_shut_down or not self._loops.is_in_use():
             self._calls.stop_probes()
+            if (backlog := self._backlog.take()) is not None:
+                backlog.close()
 
     async def shutdown(self, timeout: float | None = None) -> None:
         """As `Client.shutdown`. It waits for the calls of all loops, and then closes as `aclose` does."""
         deadline = time.monotonic() + (self._timeout if timeout is None else check_seconds("timeout", timeout))
         self._calls.is_shut_down = True
         try:
-            while self._calls.in_flight.get() and time.monotonic() < deadline:  # noqa: ASYNC110
+            while self._is_busy() and time.monotonic() < deadline:  # noqa: ASYNC110
                 await anyio.sleep(SHUTDOWN_POLL)
         finally:
             await self.aclose()
+
+    def _is_busy(self) -> bool:
+        return bool(self._calls.in_flight.get()) or self._backlog.get().is_busy
 
     async def __aenter__(self) -> AsyncClient:
         return self

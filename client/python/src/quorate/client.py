@@ -13,6 +13,7 @@ from types import TracebackType
 from typing import TypeVar
 
 from ._account_calls import AccountCalls, Keys, period_query
+from ._backlog import Backlog
 from ._calls import SHUTDOWN_POLL, Call, Calls, Observer
 from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report
 from ._credentials import Token, TokenSource, Trust
@@ -97,6 +98,7 @@ class Client:
         trust = Trust(self._nodes.use_tls, verify, ca, self._warnings)
         options = Options(self._nodes, None if token is None else Token(token, self._warnings), trust)
         self._calls = Calls(options, self._timeout, on_unavailable, observer, self._warnings)
+        self._backlog = PerProcess(lambda: Backlog(options, self._warnings))
         self._transport = PerProcess(lambda: SyncTransport(options, combine))
 
     def check(
@@ -168,7 +170,9 @@ class Client:
         body = check_body(descriptors, hits, domain, partial, None, limit, costs)
         choice = self._calls.choice if on_unavailable is None else on_unavailable
         return self._held(
-            lambda: Reservation(self._nodes, self._warnings, body, ttl, slots, wait, choice, self._timeout),
+            lambda: Reservation(
+                self._nodes, self._warnings, self._backlog, body, ttl, slots, wait, choice, self._timeout
+            ),
             lambda: Call(self._calls, "reserve", domain, choice),
         )
 
@@ -358,9 +362,11 @@ class Client:
         transport = self._transport.take()
         if transport is not None:
             transport.close()
+        if (backlog := self._backlog.take()) is not None:
+            backlog.close()
 
     def shutdown(self, timeout: float | None = None) -> None:
-        """Waits for the calls in flight and for open `with` blocks, and closes the client for good.
+        """Waits for the calls in flight, open `with` blocks and repeated settlements, and closes the client for good.
 
         Calls that begin meanwhile or later raise `ClientClosed`.
 
@@ -370,10 +376,13 @@ class Client:
         deadline = time.monotonic() + (self._timeout if timeout is None else check_seconds("timeout", timeout))
         self._calls.is_shut_down = True
         try:
-            while self._calls.in_flight.get() and time.monotonic() < deadline:
+            while self._is_busy() and time.monotonic() < deadline:
                 time.sleep(SHUTDOWN_POLL)
         finally:
             self.close()
+
+    def _is_busy(self) -> bool:
+        return bool(self._calls.in_flight.get()) or self._backlog.get().is_busy
 
     def __enter__(self) -> Client:
         return self

@@ -32,7 +32,7 @@ class Unavailable(QuorateError):
         super().__init__(*args)
         self.code = code
         self.may_have_happened = may_have_happened
-        """False if no node has received the request, so that it is safe to send it again."""
+        """False if no node has received the request, or each has said that it changed nothing. Then send it again."""
 
 
 class ClientClosed(QuorateError, RuntimeError):
@@ -40,7 +40,7 @@ class ClientClosed(QuorateError, RuntimeError):
 
 
 class Overloaded(Unavailable):
-    """Too many calls of this client wait already. It never fails open, or a flood of requests would lift the limit."""
+    """This client is too busy to ask the nodes. It never fails open, or a flood of requests would lift the limit."""
 
 
 class RequestRejected(QuorateError):
