@@ -15,6 +15,7 @@ import httpx
 from ._calls import Call
 from ._combiner import Combiner
 from ._connections import Connections
+from ._countdown import TICK_IN_LOOP
 from ._holding import Holding
 from ._http import REQUEST_BEGUN, REQUEST_SENT, Exchange, Options, for_one_connection
 from ._io import Signal, Work
@@ -50,6 +51,8 @@ class TaskSignal:
 
 class AsyncTransport:
     """What an `AsyncClient` has in one event loop: connections, queues, and what it holds."""
+
+    tick = TICK_IN_LOOP
 
     def __init__(self, options: Options, combine: bool, loop: asyncio.AbstractEventLoop | None) -> None:
         self._loop = loop

@@ -38,9 +38,9 @@ OLDER_NODE_SECONDS = 30.0
 class Check:
     """One caller's attempt at one node."""
 
-    def __init__(self, step: Send) -> None:
+    def __init__(self, step: Send, io: Io) -> None:
         self.step = step
-        self.countdown = Countdown(step.timeout)
+        self.countdown = Countdown(step.timeout, io.tick)
         self.batch: Batch | None = None
         self.outcome: Outcome | Exception = None
         """What the caller gets if it stops waiting now."""
@@ -73,7 +73,7 @@ class Combiner:
 
     async def send(self, step: Send, places: Places, patience: Patience) -> Reply | Failure | HandedBack:
         """Returns what `Io.send` would return for this check, unless it still needs a request of its own."""
-        check = Check(step)
+        check = Check(step, patience.io)
         try:
             self._join(check, patience.io)
             if check.batch is None:

@@ -8,18 +8,20 @@ from __future__ import annotations
 
 import time
 
-TICK_MAX = 0.1
-"""Seconds between two readings of the clock."""
-TICKS_MIN = 20
+TICK_IN_LOOP = 0.1
+"""Seconds between two readings of the clock. A loop may be blocked again and again during one request."""
+TICK_IN_THREAD = 0.5
+"""Threads that wake compete for the interpreter with those that have work."""
+TICKS_MIN = 10
 """A short timeout has shorter ticks, so that a stall takes only a small part of it."""
 
 
 class Countdown:
     """Its owner wakes at every tick. Of a tick that takes more than twice as long, the rest is a stall."""
 
-    def __init__(self, seconds: float) -> None:
+    def __init__(self, seconds: float, tick: float) -> None:
         self._left = seconds
-        self._tick = min(TICK_MAX, seconds / TICKS_MIN)
+        self._tick = min(tick, seconds / TICKS_MIN)
         self._ticked_at = time.monotonic()
         self.stalled = 0.0
         """Seconds that have not counted, until the latest tick."""

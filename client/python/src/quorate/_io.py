@@ -28,6 +28,9 @@ class Signal(Protocol):
 class Io(Protocol):
     """In threads, these coroutines block and never suspend."""
 
+    tick: float
+    """Seconds for each tick of a `Countdown`."""
+
     def signal(self) -> Signal:
         """Returns a signal that is not set."""
 

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 import anyio
 import httpx
 
-from ._countdown import Countdown
+from ._countdown import TICK_IN_LOOP, Countdown
 from ._steps import Send
 
 
@@ -23,7 +23,7 @@ class RequestTimeout:
         self._loop = loop
         self._step = step
         self._scope = anyio.CancelScope()
-        self._countdown = Countdown(step.connect_timeout)
+        self._countdown = Countdown(step.connect_timeout, TICK_IN_LOOP)
         self._is_connected = False
         self._timer: asyncio.TimerHandle | None = None
 

@@ -13,6 +13,7 @@ import httpx
 from ._calls import Call
 from ._combiner import Combiner
 from ._connections import Connections
+from ._countdown import TICK_IN_THREAD
 from ._holding import Holding
 from ._http import REQUEST_SENT, Exchange, Options, for_one_connection
 from ._io import Signal, Work
@@ -46,6 +47,8 @@ class ThreadSignal:
 
 class SyncTransport:
     """What a `Client` has in one process: connections, queues, and what it holds. Threads may share it."""
+
+    tick = TICK_IN_THREAD
 
     def __init__(self, options: Options, combine: bool) -> None:
         self._options = options
