@@ -10,6 +10,11 @@ use crate::clock::Deadline;
 use crate::nodes::Role;
 use crate::{CodedError, Error};
 
+/// The cluster has no room for the request, so each node would say the same.
+pub(crate) const FULL_CODES: [&str; 3] = ["disk_full", "counters_full", "memory_full"];
+/// This node cannot take the request, but another one may.
+pub(crate) const NODE_CODES: [&str; 4] = ["not_joined", "not_ready", "removed", "overloaded"];
+
 /// A complete response.
 #[derive(Debug)]
 pub(crate) struct Answer {
@@ -34,6 +39,8 @@ pub(crate) enum Failure {
     Unknown(String),
     /// The node answered with an error of its own.
     Undecided(String, Box<Answer>),
+    /// The same, with a code which promises that the request has changed nothing.
+    Declined(String, Box<Answer>),
     /// The node got no decision, and admitted the request because its policies fail open.
     FailedOpen(Box<Answer>),
 }
@@ -78,7 +85,7 @@ impl Answer {
 
     /// An error that this answer has caused, with its code.
     pub fn coded(&self, error: Error) -> CodedError {
-        CodedError { error, code: self.error_code() }
+        CodedError { code: self.error_code(), ..error.into() }
     }
 
     /// The explanation in the body of an error.
@@ -88,6 +95,10 @@ impl Answer {
             error: String,
         }
         self.parse::<Body>().map_or_else(|_| format!("status {}", self.status), |body| body.error)
+    }
+
+    pub fn has_code_in(&self, codes: &[&str]) -> bool {
+        self.error_code().is_some_and(|code| codes.contains(&code.as_str()))
     }
 
     /// It is read apart from the text, because the `code` of a proxy may be a number.
@@ -107,6 +118,7 @@ impl Failure {
             Self::NotSent(reason) => Self::NotSent(reason.clone()),
             Self::Unknown(reason) => Self::Unknown(reason.clone()),
             Self::Undecided(reason, answer) => Self::Undecided(reason.clone(), Box::new(answer.copy())),
+            Self::Declined(reason, answer) => Self::Declined(reason.clone(), Box::new(answer.copy())),
             Self::FailedOpen(answer) => Self::FailedOpen(Box::new(answer.copy())),
         }
     }

@@ -4,17 +4,18 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use crate::activity::Activity;
-use crate::answer::{Answer, Failure};
+use crate::answer::{Answer, FULL_CODES, Failure};
 use crate::connection::announced_time;
 use crate::hook::Hook;
 use crate::nodes::Node;
 use crate::probes::{Prober, Sign, ask_overdue};
 use crate::request::{Call, Purpose};
 use crate::throttle::Throttle;
-use crate::transport::{Attempt, Transport};
+use crate::transport::{Attempt, Progress, Transport};
 use crate::{CodedError, Error, OnUnavailable};
 
 /// The pause after a failure. It doubles with each further one.
@@ -35,6 +36,8 @@ pub(crate) struct Caller {
     /// Only a client that fails open has one.
     pub prober: Option<Arc<Prober>>,
     pub activity: Arc<Activity>,
+    /// Permits for the refunds and settlements that are repeated in the background.
+    pub backlog: Semaphore,
     pub throttle: Throttle,
     pub hook: Option<Hook>,
     pub deadline: Duration,
@@ -113,8 +116,8 @@ struct Attempts<'a> {
     /// Empty unless the call asks for a decision.
     domain: &'a str,
     unanswered: Unanswered,
-    /// Whether the request of the running attempt may have left.
-    may_be_sent: bool,
+    /// Of the last attempt. Its `may_be_sent` holds only while that runs.
+    progress: Progress,
     /// A combined request announces the time of its most patient check, so the next attempt would time out again.
     has_timed_out: bool,
 }
@@ -137,7 +140,14 @@ impl Drop for Awaited<'_> {
 
 impl<'a> Attempts<'a> {
     fn new(caller: &'a Caller, call: &'a Call, domain: &'a str) -> Self {
-        Self { caller, call, domain, unanswered: Unanswered::default(), may_be_sent: false, has_timed_out: false }
+        Self {
+            caller,
+            call,
+            domain,
+            unanswered: Unanswered::default(),
+            progress: Progress::default(),
+            has_timed_out: false,
+        }
     }
 
     /// The prober, if the client admits this call during an outage.
@@ -166,8 +176,11 @@ impl<'a> Attempts<'a> {
             },
             None => Some(self.ask_nodes(now).await),
         };
+        if matches!(ending, Some(Ok(None))) && self.progress.was_queued_long {
+            self.unanswered.is_own_overload = self.prober().is_some_and(|it| it.outage.has_decision_since(now));
+        }
         let ending = ending.unwrap_or_else(|| {
-            let failure = if self.may_be_sent { Failure::Unknown } else { Failure::NotSent };
+            let failure = if self.progress.may_be_sent { Failure::Unknown } else { Failure::NotSent };
             self.unanswered.note(failure(KNOWN_OUTAGE.to_owned()));
             Ok(None)
         });
@@ -208,7 +221,12 @@ impl<'a> Attempts<'a> {
                 }
                 Err(failure) => failure,
             };
-            let has_failed_open = matches!(failure, Failure::FailedOpen(_));
+            // These attempts are followed by another only if that is promising.
+            let skips_pause = match failure {
+                Failure::FailedOpen(_) => true,
+                Failure::Declined(..) => !call.is_repeatable,
+                _ => false,
+            };
             // The same nodes fail again and again.
             self.unanswered.reasons.clear();
             self.unanswered.note(failure);
@@ -217,7 +235,7 @@ impl<'a> Attempts<'a> {
             }
             failures += 1;
             // A client that prefers the leader pauses only after it has had a try for each node.
-            if !has_failed_open && (!transport.prefers_leader || failures >= transport.nodes.count()) {
+            if !skips_pause && (!transport.prefers_leader || failures >= transport.nodes.count()) {
                 tokio::time::sleep(pause.min(left())).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }
@@ -279,18 +297,33 @@ impl<'a> Attempts<'a> {
         let call = self.call.with_wait(wait);
         let may_combine = self.caller.combines && !self.has_timed_out;
         let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
-        let may_be_sent = &mut self.may_be_sent;
-        let attempt = Attempt { node, call: &call, identity: &identity, start, end, may_combine, may_be_sent };
+        self.progress = Progress::default();
+        let progress = &mut self.progress;
+        let attempt = Attempt { node, call: &call, identity: &identity, start, end, may_combine, progress };
         let result = transport.attempt(attempt).await;
-        (awaited.prober, self.may_be_sent) = (None, false);
+        (awaited.prober, self.progress.may_be_sent) = (None, false);
         self.note_sign(&result);
         match result {
             Ok(answer) => Break(Ok(Some(Answer { is_repeated: self.unanswered.may_have_happened, ..answer }))),
             Err(Failure::FailedOpen(answer)) if !self.may_get_decision(start, patience) => Break(Ok(Some(*answer))),
+            Err(Failure::Declined(reason, answer)) if self.ends_with(&answer) => {
+                self.unanswered.note(Failure::Declined(reason, answer));
+                Break(Ok(None))
+            }
             Err(failure) => {
                 self.has_timed_out |= Instant::now() >= end;
                 Continue(failure)
             }
+        }
+    }
+
+    /// Whether the call ends after a node has declined it. Repeatable calls wait for better times, unless the whole
+    /// cluster is full and they can fail open.
+    fn ends_with(&self, declined: &Answer) -> bool {
+        if declined.has_code_in(&FULL_CODES) {
+            !self.call.is_repeatable || self.prober().is_some()
+        } else {
+            !self.call.is_repeatable && !self.caller.transport.nodes.has_healthy()
         }
     }
 
@@ -309,7 +342,7 @@ impl<'a> Attempts<'a> {
     fn note_sign(&self, result: &Result<Answer, Failure>) {
         let Some(prober) = &self.caller.prober else { return };
         match Sign::of(result) {
-            Sign::Decided if self.call.purpose.is_decided() => prober.outage.end(Some(self.domain)),
+            Sign::Decided if self.call.purpose.is_decided() => prober.outage.end(Some((self.domain, Instant::now()))),
             Sign::Full => prober.outage.end(None),
             Sign::Undecided => self.suspect(),
             Sign::Decided | Sign::Refused => {}
@@ -330,6 +363,7 @@ impl<'a> Attempts<'a> {
 struct Unanswered {
     reasons: Vec<String>,
     may_have_happened: bool,
+    is_own_overload: bool,
     /// It holds for all attempts that may have arrived.
     code: Option<String>,
     /// The last response with a server error.
@@ -349,6 +383,12 @@ impl Unanswered {
             Failure::Undecided(reason, answer) => {
                 self.note_arrival(answer.error_code());
                 self.server_error = Some(answer);
+                reason
+            }
+            Failure::Declined(reason, answer) => {
+                let may_have_happened = self.may_have_happened;
+                self.note_arrival(answer.error_code());
+                self.may_have_happened = may_have_happened;
                 reason
             }
             Failure::FailedOpen(answer) => {
@@ -373,8 +413,8 @@ impl Unanswered {
 }
 
 impl From<Unanswered> for CodedError {
-    fn from(Unanswered { reasons, may_have_happened, code, .. }: Unanswered) -> Self {
+    fn from(Unanswered { reasons, may_have_happened, code, is_own_overload, .. }: Unanswered) -> Self {
         let reason = if reasons.is_empty() { "the deadline is too short".to_owned() } else { reasons.join("; ") };
-        Self { error: Error::Unavailable { reason, may_have_happened }, code }
+        Self { error: Error::Unavailable { reason, may_have_happened }, code, is_own_overload }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Response;
+use tokio::sync::Semaphore;
 
 use crate::calls::Caller;
 use crate::connection::Connections;
@@ -29,6 +30,9 @@ const DEADLINE: Duration = Duration::from_secs(4);
 
 /// Nodes remember ids for a minute. A request that is repeated later would be charged again.
 const DEADLINE_MAX: Duration = Duration::from_secs(50);
+
+/// How many refunds and settlements are repeated in the background at a time.
+const BACKLOG_MAX: usize = 10_000;
 
 /// How long a node may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -344,8 +348,18 @@ impl ClientBuilder {
         let fails_open = on_unavailable == OnUnavailable::Allow;
         let prober = fails_open.then(|| Arc::new(Prober::new(Arc::clone(&transport), deadline)));
         let (activity, throttle) = (Arc::default(), Throttle::default());
-        let caller =
-            Caller { transport, prober, activity, throttle, hook, deadline, is_in_order, combines, on_unavailable };
+        let caller = Caller {
+            transport,
+            prober,
+            activity,
+            backlog: Semaphore::new(BACKLOG_MAX),
+            throttle,
+            hook,
+            deadline,
+            is_in_order,
+            combines,
+            on_unavailable,
+        };
         Ok(Client { caller: Arc::new(caller), fails_with: PhantomData })
     }
 }

@@ -2,6 +2,13 @@
 
 use std::time::Duration;
 
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// A timer that is later than this was held up by its own process.
+const TIMER_LATENESS_MAX: Duration = Duration::from_millis(20);
+/// The time for reading what has arrived meanwhile.
+const CATCH_UP: Duration = Duration::from_millis(100);
+
 /// A moment at which a lock ends.
 ///
 /// On Linux, its clock continues while the machine is suspended. On other systems it may stop then.
@@ -25,6 +32,16 @@ impl Deadline {
     /// Whether no time is left.
     pub fn has_passed(self) -> bool {
         self.remaining().is_zero()
+    }
+}
+
+/// Waits for a response until `end`. If the process was paused or its runtime blocked, it first lets the connections
+/// read, so that this is not taken for a silent node.
+pub(crate) async fn response_by<F: Future + Unpin>(end: Instant, mut response: F) -> Option<F::Output> {
+    match timeout_at(end, &mut response).await {
+        Ok(output) => Some(output),
+        Err(_) if end.elapsed() > TIMER_LATENESS_MAX => timeout(CATCH_UP, response).await.ok(),
+        Err(_) => None,
     }
 }
 

@@ -29,22 +29,22 @@ impl Destination {
     /// last caller stops waiting.
     pub async fn send(self, collection: Collection) {
         collection.due().await;
-        let _turn = tokio::select! {
+        let turn = tokio::select! {
             biased;
             () = collection.abandoned() => return,
             turn = self.pool.turn(self.node.address, Queue::Common) => turn,
         };
         let (mut members, flight) = collection.take();
         let Some(end) = members.iter().map(|member| member.end).max() else { return };
-        // A node keeps a single check waiting, but hands it back from a combined request. That frees the turn.
         let (body, is_combined) = match members.as_slice() {
-            [only] if !self.pool.is_crowded(self.node.address) => (only.body.clone(), false),
+            [only] => (only.body.clone(), false),
             members => (combined_body(members), true),
         };
         let result = tokio::select! {
             biased;
             () = poll_fn(|context| poll_abandoned(&mut members, context)) => return,
             result = self.exchange(&body, end) => result,
+            never = self.pool.hold(self.node.address, Some(Queue::Common), turn) => match never {},
         };
         // A node of release 0.3.0 refuses the field `requests`.
         if is_combined && result.as_ref().is_ok_and(|answer| answer.status == StatusCode::BAD_REQUEST) {

@@ -14,8 +14,9 @@ use bytes::Bytes;
 use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
+use crate::clock::response_by;
 use crate::reply::Reply;
 
 /// A group is sent when it has this many checks, or no room for the bytes of the next one.
@@ -211,7 +212,7 @@ pub(crate) fn poll_abandoned(members: &mut [Member], context: &mut Context<'_>) 
 impl Ticket {
     /// Waits for the reply until `end`.
     pub async fn reply(mut self, end: Instant) -> Result<Reply, Expired> {
-        if let Ok(Ok(reply)) = timeout_at(end, &mut self.reply).await {
+        if let Some(Ok(reply)) = response_by(end, &mut self.reply).await {
             return Ok(reply);
         }
         // Closed first, so that `Collection::take` leaves this check out unless it has already emptied the list.

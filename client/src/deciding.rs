@@ -74,7 +74,7 @@ impl<'a> PendingDecision<'a> {
         let (domain, throttle) = (self.domain, &self.caller.throttle);
         let is_covered = error.error.is_unavailable() && self.operation != Operation::Report;
         match self.caller.on_unavailable {
-            OnUnavailable::Allow if is_covered => {
+            OnUnavailable::Allow if is_covered && !error.is_own_overload => {
                 if throttle.is_due(Warning::OpenByClient) {
                     tracing::warn!(domain, %error, "requests are admitted without a decision; check the nodes");
                 }

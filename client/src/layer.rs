@@ -170,7 +170,7 @@ async fn decide(client: &Client, check: Check) -> Result<Decision, Refusal> {
     let decision = match deciding::check(caller, &check).await {
         Ok(decision) => decision,
         // The client of the service can cause this with a value that is too long, and must not escape its limit.
-        Err(CodedError { error: Error::Refused { status: status @ (400 | 413), reason }, code }) => {
+        Err(CodedError { error: Error::Refused { status: status @ (400 | 413), reason }, code, .. }) => {
             if caller.throttle.is_due(Warning::UncountableRequest) {
                 // The reason may quote the value.
                 tracing::warn!(

@@ -34,7 +34,8 @@ struct State {
     timers_started: u64,
     /// What probes name. A token may be valid for some domains only.
     domain: String,
-    was_domain_decided: bool,
+    /// When the last call got a decision, in `domain`.
+    decided: Option<Instant>,
     is_closed: bool,
 }
 
@@ -112,7 +113,7 @@ impl Outage {
             return None;
         }
         state.suspicion = Some(Suspicion::new(now));
-        if !state.was_domain_decided {
+        if state.decided.is_none() {
             domain.clone_into(&mut state.domain);
         }
         if state.timer.is_some() {
@@ -123,18 +124,22 @@ impl Outage {
         state.timer
     }
 
-    /// Ends the suspicion. `decided` is the domain of a call that got a decision.
-    pub fn end(&self, decided: Option<&str>) {
+    /// Ends the suspicion. `decided` is the domain and the time of a decision that a call got.
+    pub fn end(&self, decided: Option<(&str, Instant)>) {
         let mut state = self.state.lock();
-        if let Some(domain) = decided {
+        if let Some((domain, now)) = decided {
             domain.clone_into(&mut state.domain);
-            state.was_domain_decided = true;
+            state.decided = Some(now);
         }
         let was_known = state.suspicion.take().is_some_and(|suspicion| suspicion.is_known);
         drop(state);
         if was_known {
             tracing::info!("the outage has ended, and requests are sent to the nodes again");
         }
+    }
+
+    pub fn has_decision_since(&self, start: Instant) -> bool {
+        self.state.lock().decided.is_some_and(|decided| decided > start)
     }
 
     /// Stops the probes for good.
@@ -246,7 +251,7 @@ mod tests {
     #[test]
     fn next_suspicion_begins_from_zero_and_probes_the_decided_domain() {
         let mut run = Run::suspicious(4);
-        run.outage.end(Some("decided"));
+        run.outage.end(Some(("decided", run.start)));
         assert_eq!(run.outage.suspect("other", run.at(200)), None, "the timer still runs");
         assert!(!run.is_known_at(3699) && run.is_known_at(3700));
         assert_eq!(run.probes, ["decided"; 14]);

@@ -3,6 +3,7 @@
 //! A connection works only while the runtime that opened it runs, so runtimes share none.
 
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -27,6 +28,7 @@ use crate::nodes::NODES_MAX;
 /// How many requests are sent to a node at a time from each [`Queue`]. Each takes a connection, and many processes may
 /// open only 1024 files.
 const REQUESTS_MAX: usize = 128;
+const SLOW_AFTER: Duration = Duration::from_millis(100);
 /// A node closes connections that are idle for ten minutes.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long connections get new requests. Behind one address, only new connections reach the nodes that were added. The
@@ -56,8 +58,9 @@ pub(crate) enum Queue {
     Common,
     /// They give quota back, so they must not wait behind the checks that need it.
     Settlements,
-    /// Checks from a combined request that the node will keep waiting, which must not delay those that it answers.
-    HandedBack,
+    /// Requests that the node keeps waiting, which must not delay those that it answers: checks that it has handed
+    /// back, and common requests after [`SLOW_AFTER`].
+    Slow,
 }
 
 type QueueOfNode = (Option<SocketAddr>, Queue);
@@ -116,9 +119,19 @@ impl Pool {
         self.turns_of((node, queue)).acquire_owned().await.ok()
     }
 
-    /// Whether more than half of the common turns for this node are taken.
-    pub fn is_crowded(&self, node: Option<SocketAddr>) -> bool {
-        self.turns_of((node, Queue::Common)).available_permits() < REQUESTS_MAX / 2
+    /// Holds the turn of a request until this future is dropped. A common turn is exchanged once the request is slow.
+    pub async fn hold(
+        &self,
+        node: Option<SocketAddr>,
+        queue: Option<Queue>,
+        mut turn: Option<OwnedSemaphorePermit>,
+    ) -> Infallible {
+        if queue == Some(Queue::Common) {
+            tokio::time::sleep(SLOW_AFTER).await;
+            drop(std::mem::replace(&mut turn, self.turn(node, Queue::Slow).await));
+        }
+        let _turn = turn;
+        std::future::pending().await
     }
 
     fn turns_of(&self, queue: QueueOfNode) -> Arc<Semaphore> {

@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::Check;
-use crate::answer::{Answer, Failure};
+use crate::answer::{Answer, FULL_CODES, Failure};
 use crate::check::random_id;
 use crate::nodes::{ASK_TIMEOUT, Node};
 use crate::outage::{Outage, Timer};
@@ -22,8 +22,6 @@ const PROBE_HEADER: HeaderName = HeaderName::from_static("quorate-probe");
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Much less than an outage takes to become known, which a source of credentials that hangs must not cause.
 const CREDENTIALS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The cluster refuses some requests with these codes, but still denies others.
-const CODES_OF_A_LIVE_CLUSTER: [&str; 4] = ["disk_full", "counters_full", "memory_full", "older_members"];
 
 /// Asks an overdue node whether it is there. Any response ends its silence.
 pub(crate) async fn ask_overdue(transport: Arc<Transport>, node: Node) {
@@ -49,7 +47,7 @@ pub(crate) struct Prober {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sign {
     Decided,
-    /// It works, but has no room for this request.
+    /// It cannot take this request, but still denies others.
     Full,
     /// A node has refused the request, which it can do without the others.
     Refused,
@@ -60,12 +58,12 @@ impl Sign {
     pub fn of(result: &Result<Answer, Failure>) -> Self {
         let answer = match result {
             Ok(answer) => answer,
-            Err(Failure::Undecided(_, answer)) => answer,
+            Err(Failure::Undecided(_, answer) | Failure::Declined(_, answer)) => answer,
             Err(Failure::NotSent(_) | Failure::Unknown(_) | Failure::FailedOpen(_)) => return Self::Undecided,
         };
         if answer.has_decision() {
             Self::Decided
-        } else if answer.error_code().is_some_and(|code| CODES_OF_A_LIVE_CLUSTER.contains(&code.as_str())) {
+        } else if answer.has_code_in(&FULL_CODES) || answer.has_code_in(&["older_members"]) {
             Self::Full
         } else if result.is_err() || answer.status == StatusCode::REQUEST_TIMEOUT {
             Self::Undecided

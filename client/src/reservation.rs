@@ -108,8 +108,8 @@ impl<E: ErrorType> ReservationRequest<E> {
         let Self { caller, check, .. } = self;
         let body = Body { check, ttl: duration(self.ttl), slots: self.slots };
         let call = Call::new(Method::POST, "/v1/holds").purpose(Purpose::Reservation);
-        let call = call.json(&body)?.repeatable(true).waits(self.wait);
-        let result = caller.ask(&call, check.domain_name()).await;
+        let call = call.json(&body)?.repeatable(true);
+        let result = caller.ask(&call.clone().waits(self.wait), check.domain_name()).await;
         if matches!(result, Err(CodedError { error: Error::Unavailable { may_have_happened: true, .. }, .. })) {
             let cancel = cancel(Arc::clone(caller), call.settles(), self.ttl, Usage::cancelled(check));
             tokio::spawn(caller.activity.track(cancel));
@@ -126,23 +126,34 @@ impl<E: ErrorType> IntoFuture for ReservationRequest<E> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        // In a task of its own it ends even if the caller gives up. The reservation is dropped then, and so settled.
-        Box::pin(async { joined(tokio::spawn(Arc::clone(&self.caller.activity).track(self.send()))).await })
+        // In a task of its own it ends even if the caller gives up. The reservation is dropped then, and so refunded.
+        Box::pin(async {
+            let task = tokio::spawn(Arc::clone(&self.caller.activity).track(self.send()));
+            let mut reservation = joined::<_, E>(task).await?;
+            reservation.used.get_mut().begin();
+            Ok(reservation)
+        })
     }
 }
 
 /// Gives back what a request without an answer may have reserved: the same request returns that reservation.
 async fn cancel(caller: Arc<Caller>, call: Call, ttl: Duration, nothing: Usage) {
-    let give_up = Deadline::now().after(ttl);
-    while !give_up.has_passed() {
+    let give_up = Deadline::now().after(ttl).after(SETTLED_AFTER_END);
+    let place = caller.backlog.try_acquire();
+    while place.is_ok() && !give_up.has_passed() {
         if let Ok(answer) = caller.call(&call).await {
+            // The settlement takes a place of its own.
+            drop(place);
             // A denial has no reservation.
-            if let Ok(hold) = Hold::read(caller, &answer) {
+            if let Ok(hold) = Hold::read(Arc::clone(&caller), &answer) {
                 hold.settle_in_background(nothing, None).await;
             }
             return;
         }
         tokio::time::sleep(PAUSE).await;
+    }
+    if caller.throttle.is_due(Warning::NoRefund) {
+        tracing::warn!("a reservation got no answer and was not refunded, so it may stay charged; check the nodes");
     }
 }
 
@@ -214,7 +225,13 @@ impl Drop for Unsettled {
 
 impl<E: ErrorType> Reservation<E> {
     fn new(hold: Option<(Hold, Option<AbortHandle>)>, check: &Check, decision: Decision) -> Self {
-        Self { hold, used: Mutex::new(Usage::of(check)), decision, runtime: Handle::current(), fails_with: PhantomData }
+        Self {
+            hold,
+            used: Mutex::new(Usage::cancelled(check)),
+            decision,
+            runtime: Handle::current(),
+            fails_with: PhantomData,
+        }
     }
 
     /// Counts hits that were used, in addition to those counted before. They may exceed the reserved ones.
@@ -347,8 +364,10 @@ impl Hold {
     /// Tries until a node answers, or until nobody can settle the reservation any more.
     async fn settle_persistently(&self, used: &Usage) {
         let give_up = self.end.max(Deadline::now()).after(SETTLED_AFTER_END);
+        let mut place = None;
         while let Err(CodedError { error, .. }) = self.settle(used).await {
-            if !error.is_unavailable() || give_up.has_passed() {
+            place = place.or_else(|| self.caller.backlog.try_acquire().ok());
+            if !error.is_unavailable() || give_up.has_passed() || place.is_none() {
                 return self.warn_of_failed_settlement(&error, used);
             }
             tokio::time::sleep(PAUSE).await;

@@ -56,6 +56,11 @@ impl Usage {
         Self { hits: Some(0), costs: zeros(check.units()), ..Self::of(check) }
     }
 
+    /// Takes back [`cancelled`](Self::cancelled).
+    pub fn begin(&mut self) {
+        (self.hits, self.costs) = (None, BTreeMap::new());
+    }
+
     pub fn add(&mut self, hits: u64) {
         self.hits = Some(self.hits().saturating_add(hits));
     }

@@ -22,6 +22,7 @@ pub(crate) enum Warning {
     SettlementTooLate,
     SettlementUnanswered,
     SettlementInterrupted,
+    NoRefund,
     RenewalRefused,
     UncountableRequest,
     MisconfiguredLayer,

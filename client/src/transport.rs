@@ -1,11 +1,13 @@
 //! One attempt at one node: alone or combined with others, and what its outcome says about that node.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::time::{Instant, timeout_at};
 
-use crate::answer::{Answer, Failure};
+use crate::answer::{Answer, FULL_CODES, Failure, NODE_CODES};
+use crate::clock::response_by;
 use crate::combined::Destination;
 use crate::combiner::{Entry, Expired};
 use crate::connection::{Connections, Expected, announce};
@@ -33,14 +35,23 @@ pub(crate) struct Attempt<'a> {
     pub start: Instant,
     pub end: Instant,
     pub may_combine: bool,
-    /// Set as soon as the request may leave. The caller needs it if it drops the attempt.
-    pub may_be_sent: &'a mut bool,
+    /// The caller also needs it if it drops the attempt.
+    pub progress: &'a mut Progress,
+}
+
+/// How far an attempt has come.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// Whether the request may have left.
+    pub may_be_sent: bool,
+    /// Whether it has spent most of its time behind other requests of this client.
+    pub was_queued_long: bool,
 }
 
 impl Transport {
     /// Sends a request to one node when it is its turn. A check may share it with others.
     pub async fn attempt(&self, attempt: Attempt<'_>) -> Result<Answer, Failure> {
-        let Attempt { node, call, identity, start, end, may_combine, may_be_sent } = attempt;
+        let Attempt { node, call, identity, start, end, may_combine, progress } = attempt;
         let connections = self.connections_to(node)?;
         let name = || connections.name(node);
         let busy = || Failure::NotSent(format!("{} has not answered this client's earlier requests", name()));
@@ -62,28 +73,39 @@ impl Transport {
                     // A task of its own, so that this caller can be cancelled without the others.
                     tokio::spawn(destination.send(collection));
                 }
-                *may_be_sent = true;
+                progress.may_be_sent = true;
                 match ticket.reply(end).await {
                     Ok(Reply::Part(part)) => return conclude(Ok(part.into())),
                     Ok(Reply::Whole(result)) => return conclude(*result),
-                    Ok(Reply::Resend) => (None, Some(Queue::HandedBack)),
+                    Ok(Reply::Resend) => (None, Some(Queue::Slow)),
                     Err(Expired::Sent) => return conclude(silent()),
-                    Err(Expired::Unsent) => return Err(busy()),
+                    Err(Expired::Unsent) => {
+                        progress.was_queued_long = true;
+                        return Err(busy());
+                    }
                 }
             }
         };
-        let _turn = match queue {
-            Some(queue) => timeout_at(end, pool.turn(node.address, queue)).await.map_err(|_| busy())?,
-            None => None,
+        let turn = match queue {
+            Some(queue) => timeout_at(end, pool.turn(node.address, queue)).await,
+            None => Ok(None),
         };
+        // A check that was handed back has been waiting for the cluster.
+        progress.was_queued_long = queue == Some(Queue::Common) && start.elapsed() > (end - start) / 2;
+        let turn = turn.map_err(|_| busy())?;
         let mut request = connections.request(node, identity, &call.method, &call.path, &call.body)?;
         if is_check {
             announce(&mut request, end);
         }
-        *may_be_sent = true;
+        progress.may_be_sent = true;
         let expected = Expected { is_prompt: call.is_prompt(), is_streamed: call.is_streamed };
-        let result = timeout_at(end, connections.exchange(&pool, node, request, expected)).await;
-        conclude(result.unwrap_or_else(|_| silent()))
+        let exchange = pin!(connections.exchange(&pool, node, request, expected));
+        let result = tokio::select! {
+            biased;
+            result = response_by(end, exchange) => result,
+            never = pool.hold(node.address, queue, turn) => match never {},
+        };
+        conclude(result.unwrap_or_else(silent))
     }
 
     /// Sends a request immediately and by itself, and returns whatever the node responds.
@@ -108,7 +130,10 @@ impl Transport {
         let result = match result {
             Ok(answer) if is_failure(answer.status) && !call.accepts_server_errors => {
                 let reason = format!("{}: {}", self.connections_to(node)?.name(node), answer.error_text());
-                Err(Failure::Undecided(reason, Box::new(answer)))
+                let is_declined = answer.has_code_in(&NODE_CODES) || answer.has_code_in(&FULL_CODES);
+                let failure =
+                    if is_declined && call.purpose.is_decided() { Failure::Declined } else { Failure::Undecided };
+                Err(failure(reason, Box::new(answer)))
             }
             Ok(answer) if call.purpose.may_fail_open() && answer.has_failed_open() => {
                 Err(Failure::FailedOpen(Box::new(answer)))

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use quorate_client::{Check, Client, Decision, Error};
+use quorate_client::{Call, Check, Client, Decision, Error, OnUnavailable};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
@@ -93,14 +93,15 @@ async fn request_ends_with_its_last_caller_and_not_with_its_first() {
 }
 
 #[tokio::test]
-async fn checks_wait_behind_128_requests_and_a_settlement_does_not() {
+async fn checks_wait_behind_256_requests_and_a_settlement_does_not() {
     let mut node = FakeNode::start("leader").await;
     let client = node.builder().build().unwrap();
     let hold = json!({ "admitted": true, "limits": [], "hold": { "id": "7", "expiresInSeconds": 60 } });
     let (reservation, ()) =
         tokio::join!(client.reserve("a"), async { node.next().await.respond(StatusCode::OK, &hold) });
     let mut stalled = vec![];
-    for _ in 0..128 {
+    // Half of them have moved to the turns of slow requests.
+    for _ in 0..256 {
         stalled.push(stall(&client, &mut node).await);
     }
     let [cancelled, waiting] = ["cancelled", "waiting"].map(|id| spawn(&client, id));
@@ -126,32 +127,44 @@ async fn checks_wait_behind_128_requests_and_a_settlement_does_not() {
 async fn checks_that_are_handed_back_take_no_turns_from_others() {
     let mut node = FakeNode::start("leader").await;
     let client = node.builder().build().unwrap();
-    let mut waiting = vec![];
-    for _ in 0..2 {
-        let (_checks, request) = combine(&client, &mut node, ["closed"; 64]).await;
+    let (mut combined, mut waiting) = (vec![], vec![]);
+    for _ in 0..5 {
+        combined.push(combine(&client, &mut node, ["closed"; 64]).await.1);
+        // Longer than checks are collected behind a request.
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    for request in combined {
         request.respond(StatusCode::OK, &json!({ "responses": vec![json!({ "resend": true }); 64] }));
-        for _ in 0..64 {
-            waiting.push(node.next().await);
-        }
+    }
+    for _ in 0..128 {
+        waiting.push(node.next().await);
     }
     let (open, request) = stall(&client, &mut node).await;
+    assert_eq!(request.clients(), ["stalled"]);
     request.admit();
     assert!(is_admitted(open).await);
 }
 
 #[tokio::test]
-async fn lone_check_can_be_handed_back_when_turns_are_scarce() {
+async fn check_that_expires_in_the_queue_of_a_deciding_cluster_does_not_fail_open() {
     let mut node = FakeNode::start("leader").await;
-    let client = node.builder().build().unwrap();
+    let client = node.builder().deadline(Duration::from_secs(3)).combine(false);
+    let client = client.on_unavailable(OnUnavailable::Allow).build().unwrap();
+    // They take all turns, and keep them for longer than a check has.
+    let call = Call::new(http::Method::POST, "/slow").body("{}").deadline(Duration::from_secs(50));
     let mut stalled = vec![];
-    for _ in 0..64 {
-        stalled.push(stall(&client, &mut node).await);
+    for _ in 0..256 {
+        let (client, call) = (client.clone(), call.clone());
+        tokio::spawn(async move { client.send(&call).await });
+        stalled.push(node.next().await);
     }
-    assert!(stalled.iter().all(|(_, request)| request.body["requests"].is_null()));
-    // Longer than checks are collected behind a request.
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    let (_checks, request) = combine(&client, &mut node, ["a"]).await;
-    assert!(request.body["requests"].is_array(), "{}", request.body);
+    let queued = spawn(&client, "flood");
+    // A reservation that may wait needs no turn.
+    let deny =
+        async { node.next().await.respond(StatusCode::TOO_MANY_REQUESTS, &json!({ "admitted": false, "limits": [] })) };
+    let (denied, ()) = tokio::join!(client.reserve("other").wait(Duration::from_secs(20)), deny);
+    assert!(matches!(denied, Err(Error::Denied(_))), "{denied:?}");
+    assert!(matches!(queued.await.unwrap(), Err(Error::Unavailable { may_have_happened: false, .. })));
 }
 
 #[tokio::test]

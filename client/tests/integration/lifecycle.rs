@@ -99,6 +99,33 @@ async fn each_kind_of_failed_settlement_is_logged_once_for_each_client() {
 }
 
 #[test]
+fn denial_that_arrives_while_the_runtime_is_blocked_does_not_fail_open() {
+    let (server, runtime) = (Runtime::new().unwrap(), Builder::new_current_thread().enable_all().build().unwrap());
+    let mut node = server.block_on(FakeNode::start("leader"));
+    let deadline = Duration::from_secs(2);
+    let client = node.builder().deadline(deadline).on_unavailable(OnUnavailable::Allow).build().unwrap();
+    let deny_and_block = async {
+        node.next().await.respond(StatusCode::TOO_MANY_REQUESTS, &json!({ "admitted": false, "limits": [] }));
+        std::thread::sleep(deadline + Duration::from_millis(50));
+    };
+    let (decision, ()) = runtime.block_on(async { tokio::join!(client.check("a"), deny_and_block) });
+    assert!(!decision.unwrap().admitted);
+}
+
+#[tokio::test]
+async fn abandoned_reservation_with_costs_gives_back_its_hit_too() {
+    let mut node = FakeNode::start("leader").await;
+    let client = node.builder().build().unwrap();
+    let request = tokio::select! {
+        result = client.reserve(Check::client("a").cost("usd", 5)) => panic!("{result:?}"),
+        request = node.next() => request,
+    };
+    let hold = json!({ "admitted": true, "limits": [], "hold": { "id": "7", "expiresInSeconds": 60 } });
+    request.respond(StatusCode::OK, &hold);
+    assert_eq!(node.next().await.body, json!({ "hits": 0, "costs": { "usd": 0 } }));
+}
+
+#[test]
 fn settlement_that_the_end_of_its_runtime_interrupts_is_logged() {
     log::record();
     let (server, runtime) = (Runtime::new().unwrap(), Builder::new_current_thread().enable_all().build().unwrap());
