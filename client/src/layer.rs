@@ -27,7 +27,7 @@ const GRPC_UNAVAILABLE: u16 = 14;
 /// | denied | 429 | `RESOURCE_EXHAUSTED` |
 /// | a value is too long to be counted | 429 | `RESOURCE_EXHAUSTED` |
 /// | no node decided, with [`OnUnavailable::Error`](crate::OnUnavailable::Error) | 503 | `UNAVAILABLE` |
-/// | the client is closed or has no usable credentials, unless with [`OnUnavailable::Deny`] | 503 | `UNAVAILABLE` |
+/// | the nodes refuse the client, or it is closed or has no usable credentials, unless with [`OnUnavailable::Deny`] | 503 | `UNAVAILABLE` |
 ///
 /// The first two have the headers `RateLimit-Policy` and `RateLimit`, and a denial has `Retry-After`, if waiting helps.
 /// Several layers in a row each add their limits. The service finds the [`Decision`] of the last one in the request's
@@ -188,11 +188,11 @@ async fn decide(client: &Client, check: Check) -> Result<Decision, Refusal> {
             if caller.throttle.is_due(Warning::MisconfiguredLayer) {
                 tracing::warn!(domain, %error, "requests are not limited as configured, and end without a decision");
             }
-            match (caller.on_unavailable, error) {
-                (OnUnavailable::Allow, Error::Refused { .. }) => Decision::unavailable(true),
-                (OnUnavailable::Deny, _) => Decision::unavailable(false),
-                _ => return Err(Refusal::Unavailable),
+            // A wrong token is no outage, and would lift every limit for as long as nobody reads the log.
+            if caller.on_unavailable != OnUnavailable::Deny {
+                return Err(Refusal::Unavailable);
             }
+            Decision::unavailable(false)
         }
     };
     if decision.admitted { Ok(decision) } else { Err(Refusal::Denied(decision.headers)) }

@@ -116,7 +116,7 @@ async fn invalid_check_and_wrong_token_are_each_logged_once_without_the_key() {
     let client = node.builder().on_unavailable(OnUnavailable::Allow).build().unwrap();
     let limit = RateLimitLayer::new(client, |_| Check::client("secret-value").domain("logged-domain"));
     let service = Router::new().route("/", post(async || "ok")).layer(limit);
-    for (status, reason, expected) in [(400, "secret-value is too long", 429), (401, "unknown token", 200)].repeat(2) {
+    for (status, reason, expected) in [(400, "secret-value is too long", 429), (401, "unknown token", 503)].repeat(2) {
         let (status, body) = (StatusCode::from_u16(status).unwrap(), json!({ "error": reason }));
         let (response, ()) = tokio::join!(send(&service, "/", &[]), async { node.next().await.respond(status, &body) });
         assert_eq!(response.status(), expected);

@@ -20,7 +20,7 @@ fn all_libraries_have_the_same_uncertain_codes_and_the_reference_lists_them() {
     for (file, start, end) in [
         ("client/go/errors.go", "func isUncertain(", "}"),
         ("client/python/src/quorate/_steps.py", "UNCERTAIN_CODES = ", ")"),
-        ("client/typescript/src/caller.ts", "const UNCERTAIN_CODES", ")"),
+        ("client/typescript/src/failures.ts", "const UNCERTAIN_CODES", ")"),
     ] {
         assert_eq!(codes(file, start, end), rust, "{file}");
     }
