@@ -123,7 +123,8 @@ fn guides_show_parts_of_their_recipes() {
         let text = repository_text(&format!("docs/guides/{page}.md"));
         let fence = format!("```{language}\n");
         let blocks = text.split(&fence).skip(1).filter_map(|rest| rest.split("```").next());
-        let shown = blocks.filter(|block| !block.contains("kind: QuotaPolicy"));
+        // tests/system/doors/fail_open.rs applies the block with the threshold to the recipes.
+        let shown = blocks.filter(|block| !block.contains("kind: QuotaPolicy") && !block.contains("panic_threshold"));
         let shown: Vec<_> = shown.map(unindented).collect();
         assert_eq!(shown.len(), count, "{page}: blocks of {language}");
         for block in shown {

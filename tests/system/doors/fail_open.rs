@@ -26,6 +26,7 @@ const KNOWN_AFTER: Duration = Duration::from_secs(5);
 const FAULT_TIME: Duration = Duration::from_secs(9);
 const SLOWDOWN_MAX: Duration = Duration::from_millis(5);
 const RECOVERY_MAX: Duration = Duration::from_secs(3);
+const KILL_TIME_MAX: Duration = Duration::from_millis(50);
 const FAILOVER_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -204,7 +205,11 @@ async fn outage_is_known_within_5_s_and_an_election_is_waited_for() {
             let last_after =
                 |moment: Instant| last.map_or(Duration::ZERO, |last| last.saturating_duration_since(moment));
             match fault {
-                Fault::LeaderKilled => assert_eq!(last, None, "{what}: a request was admitted without a decision"),
+                // With external processing, a stream that is open at that node fails before its response gets the header.
+                Fault::LeaderKilled => {
+                    assert_eq!(count(&samples, AdmittedBy::Policy), 0, "{what}");
+                    documented_duration(&format!("{what}: until all are decided"), last_after(began), KILL_TIME_MAX);
+                }
                 Fault::LeaderFrozen => {
                     assert_eq!(count(&samples, AdmittedBy::Policy), 0, "{what}");
                     documented_duration(&format!("{what}: until all are decided"), last_after(began), FAILOVER_MAX);
