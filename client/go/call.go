@@ -119,7 +119,9 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	// A caller that leaves early says nothing about the node. One that leaves late does, or
 	// impatient callers would never leave a frozen node.
 	hasCallerLeft := ctx.Err() != nil || t.schedule.isPastCallersDeadline(now)
-	if a != nil || !hasCallerLeft || now.Sub(start) >= t.schedule.waitLeft(start)+fairTime {
+	if a != nil && !a.isDeclined() {
+		t.client.nodes.failed(n, now.Add(-headStart))
+	} else if a != nil || !hasCallerLeft || now.Sub(start) >= t.schedule.waitLeft(start)+fairTime {
 		t.client.nodes.failed(n, now)
 	}
 

@@ -11,6 +11,10 @@ const (
 	avoidFor        = 5 * time.Second        // after a failure, while other nodes work
 	askHealthEvery  = time.Second
 	questionTimeout = 4 * time.Second // of a probe, or a request for a node's health
+
+	// The failure of a node that has answered without a decision counts as this much older. Such a
+	// node can still fail open, so calls prefer it to dead ones, and try those once a second.
+	headStart = time.Second
 )
 
 // A node is one address of an endpoint.

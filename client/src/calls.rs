@@ -234,8 +234,8 @@ impl<'a> Attempts<'a> {
                 break;
             }
             failures += 1;
-            // A client that prefers the leader pauses only after it has had a try for each node.
-            if !skips_pause && (!transport.prefers_leader || failures >= transport.nodes.count()) {
+            // It pauses only after it has had a try for each node.
+            if !skips_pause && failures >= transport.nodes.count() {
                 tokio::time::sleep(pause.min(left())).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }

@@ -20,6 +20,9 @@ const RESOLVE_AFTER_FAILURE: Duration = Duration::from_secs(1);
 /// How long a node is avoided after its first failure. The time doubles with each further one.
 const AVOID_MIN: Duration = Duration::from_secs(1);
 const AVOID_MAX: Duration = Duration::from_secs(16);
+/// The failure of a node that has answered without a decision counts as this much older. Such a node can still fail open, so
+/// calls prefer it to dead ones, and try those once a second.
+const HEAD_START: Duration = Duration::from_secs(1);
 /// A node that has been silent for this long is overdue, and calls skip it.
 const OVERDUE_AFTER: Duration = Duration::from_millis(500);
 /// How often an overdue node is asked whether it is there, and how long it has to answer.
@@ -86,6 +89,7 @@ struct Row {
     failures: u32,
     /// The last of `failures`.
     failed: Option<Instant>,
+    head_start: Duration,
     /// The start of the oldest request since its last response. It stays when that request times out or is cancelled,
     /// so that callers who give up early still leave a frozen node.
     silent_since: Option<Instant>,
@@ -106,7 +110,7 @@ impl Row {
         let avoid = || AVOID_MIN.saturating_mul(1 << self.failures.saturating_sub(1).min(8)).min(AVOID_MAX);
         match (self.silent_since, self.failed) {
             (Some(since), _) if now >= since + OVERDUE_AFTER => Health::OverdueSince(Reverse(since)),
-            (_, Some(at)) if now < at + avoid() => Health::FailedAt(at),
+            (_, Some(at)) if now < at + avoid() => Health::FailedAt(at.checked_sub(self.head_start).unwrap_or(at)),
             _ => Health::Healthy,
         }
     }
@@ -264,15 +268,24 @@ impl Nodes {
         }
     }
 
-    /// Notes that a node gave no answer, or could not decide.
+    /// Notes that a node gave no answer, or declined the call.
     pub fn failed(&self, node: Node) {
+        self.note_failure(node, Duration::ZERO);
+    }
+
+    /// Notes that a node has answered without a decision.
+    pub fn undecided(&self, node: Node) {
+        self.note_failure(node, HEAD_START);
+    }
+
+    fn note_failure(&self, node: Node, head_start: Duration) {
         let mut table = self.table.lock();
         table.has_failure = true;
         table.forget_leader(node);
         table.first = table.rows.iter().map(|row| row.node).skip_while(|other| *other != node).nth(1);
         if let Some(row) = table.row(node) {
             row.failures = row.failures.saturating_add(1);
-            row.failed = Some(Instant::now());
+            (row.failed, row.head_start) = (Some(Instant::now()), head_start);
         }
     }
 }
@@ -297,7 +310,14 @@ impl Table {
         for &address in addresses {
             let node = Node { origin, address };
             if self.rows.len() < NODES_MAX && self.row(node).is_none() {
-                self.rows.push(Row { node, failures: 0, failed: None, silent_since: None, next_question: None });
+                self.rows.push(Row {
+                    node,
+                    failures: 0,
+                    failed: None,
+                    head_start: Duration::ZERO,
+                    silent_since: None,
+                    next_question: None,
+                });
             }
         }
         self.rows.sort_by_key(|row| row.node.origin);
@@ -373,6 +393,22 @@ mod tests {
         assert_eq!([next(&nodes).await, next(&nodes).await], [turn[0]; 2]);
         turn.sort_by_key(|node| node.address);
         assert_eq!(turn.map(|node| node.address), [1, 2, 3].map(address).map(Some));
+    }
+
+    #[tokio::test]
+    async fn node_that_can_fail_open_is_preferred_to_dead_ones_for_a_second() {
+        let (nodes, _) = nodes(&[1, 2]);
+        let [dead, alive] = [next(&nodes).await, next(&nodes).await];
+        for _ in 0..8 {
+            nodes.failed(dead);
+            nodes.undecided(alive);
+        }
+        let failed = nodes.table.lock().row(dead).unwrap().failed.unwrap();
+        for (later, expected) in [(HEAD_START / 2, alive), (HEAD_START * 2, dead)] {
+            let mut table = nodes.table.lock();
+            table.row(alive).unwrap().failed = Some(failed + later);
+            assert_eq!(table.next(failed + later).unwrap().node, expected);
+        }
     }
 
     #[tokio::test]

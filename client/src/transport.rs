@@ -142,6 +142,7 @@ impl Transport {
         };
         match &result {
             Ok(answer) => self.nodes.succeeded(node, answer.role.filter(|_| self.prefers_leader)),
+            Err(Failure::FailedOpen(_) | Failure::Undecided(..)) => self.nodes.undecided(node),
             Err(_) => self.nodes.failed(node),
         }
         result

@@ -3,7 +3,7 @@
 import type { Credentials } from "./credentials.js";
 import { AbortError, UnavailableError } from "./errors.js";
 import { describeFailure, Failures } from "./failures.js";
-import { hasFailedOpen, isReply, type Message, type Outcome, type Reply, type Sender } from "./messages.js";
+import { hasFailedOpen, isDeclined, isReply, type Message, type Outcome, type Reply, type Sender } from "./messages.js";
 import type { Node } from "./node.js";
 import type { Nodes } from "./nodes.js";
 import { type Outage, showsWorkingCluster } from "./outage.js";
@@ -14,6 +14,11 @@ const PAUSE_MIN_MS = 10;
 const PAUSE_MAX_MS = 500;
 /** A node needs this long to connect or answer before its silence counts against it. */
 export const FAIR_TIME_MS = 100;
+/**
+ * The failure of a node that has answered without a decision counts as this much older. Such a node can still fail
+ * open, so calls prefer it to dead ones, and try those once a second.
+ */
+const HEAD_START_MS = 1000;
 /** Nodes remember an `id` for a minute, and would charge a later repetition again. */
 const REPEAT_MAX_MS = 50_000;
 /** How long a node waits for a decision, unless the request asks for less. */
@@ -260,7 +265,8 @@ export class Call {
     this.#hasTimedOut ||= isInterrupted;
     // A late abort counts as a failure, so that impatient callers leave a frozen node before it is overdue.
     const isHasty = this.#signal?.aborted ? now - startedAt < waitMs + FAIR_TIME_MS : !this.#hasFairTime();
-    if (!(isInterrupted && isHasty)) this.#cluster.nodes.failed(node, now);
+    const headStartMs = isReply(outcome) && !isDeclined(outcome) ? HEAD_START_MS : 0;
+    if (!(isInterrupted && isHasty)) this.#cluster.nodes.failed(node, now, headStartMs);
     if (this.spec.failsOpen && !showsWorkingCluster(outcome)) this.#suspect(describeFailure(node, outcome), now);
     if (this.#failures.mayHaveHappened) this.#deadline = Math.min(this.#deadline, startedAt + waitMs + REPEAT_MAX_MS);
   }

@@ -52,8 +52,8 @@ export class Nodes {
     if (role === "follower" && this.#leader === node) this.#leader = undefined;
   }
 
-  failed(node: Node, now: number): void {
-    node.failedAt = now;
+  failed(node: Node, now: number, headStartMs = 0): void {
+    node.failedAt = now - headStartMs;
     if (this.#leader === node) this.#leader = undefined;
     this.resolveSoon(now);
   }

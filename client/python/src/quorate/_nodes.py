@@ -21,6 +21,9 @@ ADDRESSES_MAX = 256
 """Further addresses of a name are ignored."""
 PASS_OVER_SECONDS = 10.0
 """How long calls prefer other nodes to one that has failed. Each visit to it could cost a check."""
+HEAD_START_SECONDS = 1.0
+"""The failure of a node that has answered without a decision counts as this much older. Such a node can still fail
+open, so calls prefer it to dead ones, and try those once a second."""
 OVERDUE_SECONDS = 0.5
 """How long a node may leave all requests without a response before new calls skip it."""
 HEALTHY = (0, 0.0)
@@ -149,9 +152,9 @@ class Nodes:
         """Notes any response, or a connection that was refused or reset. A timeout or cancellation is neither."""
         self._silent_since.pop(node, None)
 
-    def avoid(self, node: Node) -> None:
+    def avoid(self, node: Node, may_fail_open: bool = False) -> None:
         """Notes that a node has failed, so that calls prefer the others."""
-        self._failed_at[node] = time.monotonic()
+        self._failed_at[node] = time.monotonic() - (HEAD_START_SECONDS if may_fail_open else 0.0)
 
     def note_answer(self, node: Node, role: str | None) -> None:
         """Notes that a node works. With `prefer_leader`, stays with it if it leads, and leaves it if it follows."""

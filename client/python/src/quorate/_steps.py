@@ -327,11 +327,11 @@ def attempt(
         nodes.avoid(node)
         return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
     if event.status in NO_ANSWER:
-        nodes.avoid(node)
+        nodes.avoid(node, may_fail_open=event.error_code() not in NODE_CODES)
         reason = f"{node.url}: status {event.status}: {event.error_text()}"
         return Failure(reason, may_have_arrived=True, code=event.error_code())
     if event.is_undecided:
-        nodes.avoid(node)
+        nodes.avoid(node, may_fail_open=True)
     else:
         nodes.note_answer(node, event.headers.get(ROLE))
     return event
