@@ -14,8 +14,8 @@ paths:
       - {url: 'http://127.0.0.1:20001', description: Data port}
       - {url: 'http://127.0.0.1:20301', description: Health port}
       description: |
-        Use it as a liveness probe. If [disk space is low](../../guides/runbook.md#disk-space-is-low), which a restart would not
-        fix, the status stays 200 and the body has a `warning`.
+        Use it as a liveness probe. If [disk space is low](../../guides/runbook.md#disk-space-is-low) or the data directory has
+        disappeared, which a restart would not fix, the status stays 200 and the body has a `warning`.
 
         ```console
         $ curl 127.0.0.1:20301/health
@@ -44,7 +44,7 @@ paths:
         {"reason":"this node has not joined a cluster yet: it sees 1 of the 3 nodes that bootstrap the cluster","status":"not ready","code":"not_joined"}
         ```
 
-        Once ready, a node stays ready until it drains or leaves the cluster. Losing the leader does **not** make it unready: the
+        Once ready, a node stays ready until it drains, leaves the cluster or loses its data directory. Losing the leader does **not** make it unready: the
         node still responds, and otherwise the load balancer would remove all nodes at once. Use the [metrics](../metrics.md) to
         detect a missing leader.
       responses:

@@ -12,7 +12,8 @@ pub struct HealthAnswer {
     /// A fixed text.
     #[schemars(extend("const" = "ok"))]
     pub status: &'static str,
-    /// Only if [disk space is low](../../guides/runbook.md#disk-space-is-low), which a restart would not fix.
+    /// Only if [disk space is low](../../guides/runbook.md#disk-space-is-low) or the data directory has disappeared, which a
+    /// restart would not fix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }

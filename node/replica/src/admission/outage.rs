@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future;
 use openraft_rt::Instant as _;
 use quorate_limits::EncodedCommands;
 use quorate_node_platform::{Instant, Platform};
@@ -59,10 +60,13 @@ impl<P: Platform> Limiter<P> {
                              immediately; check that a majority of the voters is running and connected"
                         );
                     }
-                    // The courier ends the silence if this is answered.
-                    let _ = commits.submit(EncodedCommands::default(), P::now() + OUTAGE_AFTER).await;
+                    let (nothing, until) = (EncodedCommands::default(), P::now() + OUTAGE_AFTER);
+                    let read = async { courier.silence.note_read(courier.read(&nothing, until).await.is_ok()) };
+                    // The courier ends the silence if the write is answered.
+                    let _ = future::join(commits.submit(nothing.clone(), until), read).await;
                     P::sleep(PROBE_PAUSE).await;
                 }
+                courier.silence.note_read(false);
                 if is_logged {
                     info!("the cluster decides requests again");
                 }

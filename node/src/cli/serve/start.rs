@@ -1,6 +1,6 @@
 //! Starts a node from its settings and sockets.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -135,10 +135,13 @@ async fn options(settings: &Settings, contacts: &DnsContacts, names: &Arc<NameCa
 /// The first address of `host` in the address family of `bound`, or in any family if that is `::`.
 async fn resolve(host: &str, bound: SocketAddr, names: &Arc<NameCache>) -> Result<IpAddr, String> {
     let is_every = bound.is_ipv6() && bound.ip().is_unspecified();
-    let found = names
-        .resolve_host(&host_and_port(host, bound.port()))
-        .await
-        .map_err(|error| format!("ADVERTISE_HOST {host:?} does not resolve: {error}; set an address"))?;
+    let name = host_and_port(host, bound.port());
+    let unresolved = |error| format!("ADVERTISE_HOST {host:?} does not resolve: {error}; set an address");
+    let mut found = names.resolve_host(&name).await.map_err(unresolved)?;
+    // A saved address may be from before the node moved, and would be advertised until its next start.
+    if !found.iter().any(|address| UdpSocket::bind((address.ip(), 0)).is_ok()) {
+        found = tokio::net::lookup_host(&name).await.map_err(unresolved)?.collect();
+    }
     found
         .into_iter()
         .find(|address| is_every || address.is_ipv4() == bound.is_ipv4())
@@ -183,6 +186,16 @@ mod tests {
             let found = resolve(host, bound.parse().unwrap(), &Arc::default()).await;
             let expected = expected.map(|ip| ip.parse().unwrap()).map_err(|text| format!("ADVERTISE_HOST {text}"));
             assert_eq!(found, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn saved_address_is_used_only_while_this_host_has_it() {
+        // No resolver is asked for a name with a NUL.
+        for (saved, expected) in [("127.0.0.2:1", Some("127.0.0.2")), ("203.0.113.1:1", None)] {
+            let names = NameCache::new([("gone\0:1".to_owned(), vec![saved.parse().unwrap()])].into());
+            let found = resolve("gone\0", "0.0.0.0:1".parse().unwrap(), &names).await;
+            assert_eq!(found.ok(), expected.map(|ip| ip.parse().unwrap()));
         }
     }
 

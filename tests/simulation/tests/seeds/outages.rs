@@ -64,8 +64,10 @@ fn without_a_majority_only_requests_that_fail_open_stop_waiting() {
 }
 
 #[test]
-fn stalled_disks_are_an_outage_although_reads_succeed() {
+fn stalled_disks_are_an_outage_but_known_denials_go_on() {
     on_every_seed(async |cluster| {
+        let too_much = async || cluster.decide(FOLLOWER, OPEN, 2_000_000, DEADLINE).await;
+        assert_eq!(too_much().await, Some(false));
         for host in HOSTS {
             cluster.world().disk(host).stall_flushes();
         }
@@ -77,6 +79,7 @@ fn stalled_disks_are_an_outage_although_reads_succeed() {
             }
         };
         futures::join!(assert_outage_becomes_known(cluster, FOLLOWER), reads);
+        assert_eq!(too_much().await, Some(false));
         for host in HOSTS {
             cluster.world().lose_power(host);
         }

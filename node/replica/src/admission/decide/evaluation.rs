@@ -362,11 +362,13 @@ impl<P: Platform> Limiter<P> {
         commands: EncodedCommands,
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
-        let shortened = self.deadline_of(action, rules, matched, until);
-        if shortened < until && shortened <= P::now() {
-            return Err(UnavailableReason::Deadline);
-        }
-        let until = shortened;
+        let write_until = self.deadline_of(action, rules, matched, until);
+        // Clients that are over their limit are denied for as long as that takes no write.
+        let read_until = if write_until < until && !self.courier.silence.spares_reads() { write_until } else { until };
+        let unless_over = move |shortened: Instant<P>| {
+            if shortened < until && shortened <= P::now() { Err(UnavailableReason::Deadline) } else { Ok(shortened) }
+        };
+        let until = unless_over(read_until)?;
         // Then no log entry is needed. A cost of 0 still gives an account its keys, and its denial may write an event.
         let changes_nothing = matched.iter().flat_map(|matched| &matched.charges).all(|charge| {
             (charge.hits == 0 && !charge.has_cost() && charge.terms().is_none()) || charge.counters.is_empty()
@@ -393,6 +395,7 @@ impl<P: Platform> Limiter<P> {
             }
             _ => {}
         }
+        let until = unless_over(write_until)?;
         match (action, matched) {
             (Action::DecideForGateway | Action::AttemptForGateway(_), [matched])
                 if is_given_back(rules, &matched.charges) =>

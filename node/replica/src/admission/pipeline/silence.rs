@@ -11,11 +11,18 @@ pub struct Silence<P: Platform> {
     is_silent: AtomicBool,
     since: Mutex<Option<Instant<P>>>,
     begun: Notify,
+    /// Whether the leader still answers reads, as it does while only disks are stalled.
+    spares_reads: AtomicBool,
 }
 
 impl<P: Platform> Default for Silence<P> {
     fn default() -> Self {
-        Self { is_silent: AtomicBool::new(false), since: Mutex::new(None), begun: Notify::new() }
+        Self {
+            is_silent: AtomicBool::new(false),
+            since: Mutex::new(None),
+            begun: Notify::new(),
+            spares_reads: AtomicBool::new(false),
+        }
     }
 }
 
@@ -42,6 +49,14 @@ impl<P: Platform> Silence<P> {
             *since = None;
             self.is_silent.store(false, Ordering::Relaxed);
         }
+    }
+
+    pub fn spares_reads(&self) -> bool {
+        self.spares_reads.load(Ordering::Relaxed)
+    }
+
+    pub fn note_read(&self, is_answered: bool) {
+        self.spares_reads.store(is_answered, Ordering::Relaxed);
     }
 
     pub async fn begun(&self) {

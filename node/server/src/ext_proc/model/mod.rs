@@ -124,6 +124,9 @@ impl ModelCall {
             () if tokens.is_none() && is_free => CostOutcome::Refunded,
             () if has_nothing && is_stream && has_error => CostOutcome::Refunded,
             () if has_nothing && self.request.endpoint == Endpoint::Free => CostOutcome::Refunded,
+            () if has_nothing && is_complete && !is_stream && self.request.endpoint == Endpoint::Conversation => {
+                CostOutcome::Refunded
+            }
             () if is_estimate_whole && is_complete => CostOutcome::Estimated,
             () if tokens.is_none() && is_complete && !is_stream => CostOutcome::Unreadable,
             // Envoy sends no bodies, so an estimate would be 0.

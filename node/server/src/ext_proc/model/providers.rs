@@ -170,7 +170,7 @@ pub(super) const TEXTS: [&str; 34] = [
 pub(super) const EMBEDDING_PATHS: [&str; 4] = ["/embeddings", "/embed", ":embedContent", ":batchEmbedContents"];
 
 /// The ends of paths that generate nothing: they count tokens, moderate, or store something.
-pub(super) const FREE_PATHS: [&str; 15] = [
+pub(super) const FREE_PATHS: [&str; 14] = [
     "/count_tokens",
     "/input_tokens",
     "/count-tokens",
@@ -185,7 +185,6 @@ pub(super) const FREE_PATHS: [&str; 15] = [
     "/uploads",
     "/parts",
     "/vector_stores",
-    "/conversations",
 ];
 
 /// The ends of paths that start work whose usage no later POST reports.

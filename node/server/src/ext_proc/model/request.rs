@@ -34,6 +34,8 @@ pub(super) enum Endpoint {
     Embeddings,
     /// It generates nothing.
     Free,
+    /// Some providers only store it, and others run a model.
+    Conversation,
     Upgrade,
     Batch,
     #[default]
@@ -60,6 +62,7 @@ impl ModelRequest {
             () if ends_with(&["/responses", "/interactions"]) => Endpoint::Responses,
             () if ends_with(&EMBEDDING_PATHS) => Endpoint::Embeddings,
             () if ends_with(&FREE_PATHS) => Endpoint::Free,
+            () if ends_with(&["/conversations"]) => Endpoint::Conversation,
             () if ends_with(&BATCH_PATHS) => Endpoint::Batch,
             () => Endpoint::Other,
         };

@@ -131,6 +131,8 @@ fn what_generates_nothing_is_free_and_any_other_success_costs_the_reserve() {
     assert_eq!(total("/", EVENTS, format!("data: {error}\n\n"), LEFT), free);
     assert_eq!(total("/", FRAMES, frame(r#"{"message":"throttled"}"#), COMPLETE), free);
     assert_eq!(total("/v1/files", JSON, r#"{"id":"a"}"#, COMPLETE), free);
+    assert_eq!(total("/v1/conversations", JSON, r#"{"id":"a"}"#, COMPLETE), free);
+    assert_eq!(total("/v1/conversations", EVENTS, "data: {}\n\n", LEFT), (1, CostOutcome::Interrupted));
     assert_eq!(total("/v1/moderations", JSON, r#"{"results":[{"flagged":false}]}"#, COMPLETE), free);
     assert_eq!(total("/v1/images/generations", JSON, r#"{"data":[]}"#, COMPLETE), unreadable);
     assert_eq!(total("/a?b=/count_tokens", JSON, error, COMPLETE), unreadable);
