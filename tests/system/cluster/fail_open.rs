@@ -1,10 +1,12 @@
 //! What a node without a quorum answers over HTTP, and what it shows. The simulation asserts the times.
 
+use std::time::Duration;
+
 use quorate_harness::client::{HttpResponse, check_body};
-use quorate_harness::cluster::{Node, TIMEOUT, eventually};
+use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT, eventually, pause};
 use serde_json::{Value, json};
 
-use super::gateway_apis::cluster_without_quorum;
+use super::gateway_apis::{cluster_without_quorum, hourly_policy, put_policies};
 
 const ALLOWED: &str = r#"quorate_unavailable_total{answer="allowed",door="http"}"#;
 
@@ -47,4 +49,44 @@ async fn known_outage_admits_without_the_leader_and_ends_by_itself() {
     check(node, "open-a", probe).await.expect_status(200);
     let decided = node.client().post("/v1/check", &open).await.unwrap().json::<Value>();
     assert_eq!(decided["limits"][0]["remaining"], 4, "nothing was sent during the outage, and probes are free");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outage_of_writes_admits_no_client_that_is_known_to_be_over_its_limit() {
+    let cluster = ClusterBuilder::new(3).start().await;
+    let mut open = hourly_policy("open", "open-", 1);
+    open["spec"]["onUnavailable"] = json!("Allow");
+    put_policies(&cluster, &[open]).await;
+    let term = async |node: &Node| node.client().metric("quorate_raft_term").await.unwrap();
+    let first_term = term(cluster.node(0)).await;
+    let leader = cluster.leader().await;
+    let node = cluster.node(leader);
+    let decision =
+        async |client| check(node, client, ("quorate-timeout", "3s")).await.header("x-ratelimit-decision").to_owned();
+    let await_decision = async |client, expected: &str| {
+        eventually(TIMEOUT, expected, async || match decision(client).await {
+            found if found == expected => Ok(()),
+            found => Err(found),
+        })
+        .await;
+    };
+    await_decision("open-spent", "deny").await;
+    for follower in [1, 2].map(|next| cluster.node((leader + next) % 3)) {
+        std::fs::rename(follower.data_dir(), follower.data_dir().with_extension("away")).unwrap();
+        follower.wait_for_log("has lost its data").await;
+    }
+    await_decision("open-fresh", "allow-unavailable").await;
+    wait_for_outage(node, 1, "requests that fail open are admitted immediately").await;
+    let after_a_pause = async || {
+        // Otherwise the node denies by its own state, which the previous request has made it confirm.
+        pause(Duration::from_millis(200)).await;
+        decision("open-spent").await
+    };
+    eventually(TIMEOUT, "the client is denied", async || match after_a_pause().await {
+        found if found == "deny" => Ok(()),
+        // A busy host has caused an election, and a new leader can read only after a write.
+        _ if term(node).await != first_term => Ok(()),
+        found => Err(found),
+    })
+    .await;
 }

@@ -12,12 +12,23 @@ use quorate_limits::EncodedCommands;
 use quorate_node_platform::{Instant, Platform};
 use tracing::{info, warn};
 
-use super::{Limiter, UnavailableReason};
+use super::{Courier, Limiter, UnavailableReason};
 
 /// A longer silence is an outage. Every election is shorter.
 const OUTAGE_AFTER: Duration = Duration::from_secs(3);
 /// Before each probe. In a busy node, a request usually ends the silence first.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
+/// Reads that take longer count as unanswered.
+const READ_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Notes again and again whether the leader answers reads.
+async fn keep_reading<P: Platform>(courier: &Courier<P>) {
+    loop {
+        let read = courier.read(&EncodedCommands::default(), P::now() + READ_TIMEOUT).await;
+        courier.silence.note_read(read.is_ok());
+        P::sleep(PROBE_PAUSE).await;
+    }
+}
 
 impl<P: Platform> Limiter<P> {
     /// Whether the leader has been silent for longer than an election takes.
@@ -60,10 +71,9 @@ impl<P: Platform> Limiter<P> {
                              immediately; check that a majority of the voters is running and connected"
                         );
                     }
-                    let (nothing, until) = (EncodedCommands::default(), P::now() + OUTAGE_AFTER);
-                    let read = async { courier.silence.note_read(courier.read(&nothing, until).await.is_ok()) };
                     // The courier ends the silence if the write is answered.
-                    let _ = future::join(commits.submit(nothing.clone(), until), read).await;
+                    let write = commits.submit(EncodedCommands::default(), P::now() + OUTAGE_AFTER);
+                    future::select(Box::pin(write), Box::pin(keep_reading(&courier))).await;
                     P::sleep(PROBE_PAUSE).await;
                 }
                 courier.silence.note_read(false);

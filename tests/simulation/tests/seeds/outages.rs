@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_limits::{OnUnavailable, Policy, Request};
+use quorate_limits::{OnUnavailable, Policy};
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::CombinedCheck;
 use quorate_simulation::scenarios::cluster::{
@@ -64,22 +64,12 @@ fn without_a_majority_only_requests_that_fail_open_stop_waiting() {
 }
 
 #[test]
-fn stalled_disks_are_an_outage_but_known_denials_go_on() {
+fn stalled_disks_are_an_outage() {
     on_every_seed(async |cluster| {
-        let too_much = async || cluster.decide(FOLLOWER, OPEN, 2_000_000, DEADLINE).await;
-        assert_eq!(too_much().await, Some(false));
         for host in HOSTS {
             cluster.world().disk(host).stall_flushes();
         }
-        let (running, read) = (cluster.node(FOLLOWER), Request { hits: 0, ..workload::request(&[CLOSED], 1) });
-        let reads = async {
-            for _ in 0..40 {
-                let _ = running.node.limiter().decide(&read, COMMIT_TIME).await;
-                sleep_ms(100).await;
-            }
-        };
-        futures::join!(assert_outage_becomes_known(cluster, FOLLOWER), reads);
-        assert_eq!(too_much().await, Some(false));
+        assert_outage_becomes_known(cluster, FOLLOWER).await;
         for host in HOSTS {
             cluster.world().lose_power(host);
         }

@@ -11,7 +11,7 @@ pub struct Silence<P: Platform> {
     is_silent: AtomicBool,
     since: Mutex<Option<Instant<P>>>,
     begun: Notify,
-    /// Whether the leader still answers reads, as it does while only disks are stalled.
+    /// Whether the leader still answers reads, as it does while its followers only refuse to store entries.
     spares_reads: AtomicBool,
 }
 
