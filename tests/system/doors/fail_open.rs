@@ -187,7 +187,7 @@ async fn under_fault(cluster: &Cluster, envoy: &Envoy, fault: Fault) -> (Vec<Sam
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes four minutes, and needs an idle machine"]
+#[ignore = "takes five minutes, and needs an idle machine"]
 async fn outage_is_known_within_5_s_and_an_election_is_waited_for() {
     assert!(checks_durations(), "run it with make bench-durations");
     super::failover::allow_many_files();
