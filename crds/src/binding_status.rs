@@ -31,8 +31,8 @@ pub struct QuotaBindingStatus {
     #[serde(default)]
     #[schemars(length(max = ANCESTORS_MAX))]
     pub ancestors: Vec<AncestorStatus>,
-    /// `Accepted` and `Enforced`, which are true only if they are true for all routes; `Reconciling` or `Stalled` while
-    /// the binding is not enforced.
+    /// `Accepted`, `Enforced` and `Verified`, which are true only if they are true for all routes; `Reconciling` or
+    /// `Stalled` while the binding is not enforced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions::schema")]
     pub conditions: Vec<Condition>,

@@ -27,10 +27,10 @@ macro_rules! named {
 }
 
 named! {
-    /// The types of the conditions: those of `RateLimitCluster`, then the two of all other resources.
+    /// The types of the conditions: those of `RateLimitCluster`, then the two of all other resources, then one of bindings.
     ConditionType {
         Ready, Progressing, Degraded, QuorumHealthy, Upgradeable, Encrypted, ClocksSynchronized, BackedUp, Accepted,
-        Enforced
+        Enforced, Verified
     }
 }
 
@@ -57,6 +57,10 @@ impl ConditionType {
             Self::Enforced => {
                 "Every live member enforces this generation of the object. For the routes of a binding, Envoy Gateway \
                  has also accepted the EnvoyExtensionPolicy, and a policy counts their requests."
+            }
+            Self::Verified => {
+                "The binding is enforced, and the operator has read every object and certificate that it checks for the \
+                 binding's routes."
             }
         }
     }
@@ -387,6 +391,15 @@ reasons! {
         "Envoy Gateway cannot resolve a backend or a filter of the route, or rejects its listener, SecurityPolicy or \
          BackendTrafficPolicy. The affected requests fail.",
         "Correct what the message names.";
+    AllChecked [Verified = True]:
+        "The operator has checked the routes, listeners, policies and certificates that the binding depends on.",
+        "Nothing.";
+    Unverified [Verified = False]:
+        "The binding is enforced as far as the operator can see, but it cannot read something that could break a route.",
+        "Send a request to the route. Then grant the permission, or make the change, that the message names.";
+    NotEnforced [Verified = False]:
+        "The binding is not enforced.",
+        "Read the condition `Enforced`.";
 }
 
 #[cfg(test)]

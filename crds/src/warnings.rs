@@ -18,6 +18,7 @@ pub struct StatusWarning {
     /// policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
     /// `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
     /// `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+    /// `Unverified`: the operator cannot read something that could break a route of the binding.
     /// `LikelyMistake`: anything else. Later versions may add reasons.
     #[schemars(length(min = 1, max = 64))]
     pub reason: String,
@@ -38,6 +39,7 @@ pub enum WarningReason {
     SlotsNeedReservations,
     DisplacesPolicy,
     PlainConnections,
+    Unverified,
 }
 
 impl WarningReason {
@@ -52,6 +54,7 @@ impl WarningReason {
             Self::SlotsNeedReservations => "SlotsNeedReservations",
             Self::DisplacesPolicy => "DisplacesPolicy",
             Self::PlainConnections => "PlainConnections",
+            Self::Unverified => "Unverified",
         }
     }
 }

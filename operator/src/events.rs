@@ -124,7 +124,7 @@ fn event_type(before: Option<&Condition>, finding: &Finding) -> Option<EventType
     let was_good = before.is_some_and(|before| is_good(&before.status) || before.reason == NotManaged.as_str());
     let (status, reason) = (finding.status.as_str(), finding.reason.as_str());
     match finding.condition {
-        Progressing | Upgradeable | QuorumHealthy => None,
+        Progressing | Upgradeable | QuorumHealthy | ConditionType::Verified => None,
         // `Accepted` has all other problems too.
         Enforced => {
             let is_new = before.is_none_or(|before| before.reason != reason);

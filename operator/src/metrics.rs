@@ -41,6 +41,7 @@ pub struct Metrics {
     pub binding_status_writes: IntCounter,
     gateway_writes: IntCounterVec,
     unenforced_bindings: IntGaugeVec,
+    unverified_bindings: IntGaugeVec,
     dropped_log_lines: IntCounter,
     /// The conditions of all objects, by type and status.
     conditions: Mutex<HashMap<Group, ConditionCounts>>,
@@ -122,6 +123,11 @@ impl Metrics {
                 "Writes of the objects that configure Envoy Gateway. `verb` is `create`, `update` or `delete`.",
                 &["kind", "verb"],
             )?,
+            unverified_bindings: all.gauges(
+                "quorate_operator_binding_unverified",
+                "1 while the QuotaBinding (`namespace/name`) is enforced, but has `Verified=False`. Other bindings have no series.",
+                &["binding"],
+            )?,
             unenforced_bindings: all.gauges(
                 "quorate_operator_binding_not_enforced",
                 "1 while the QuotaBinding (`namespace/name`) has `Enforced=False`. Other bindings have no series.",
@@ -162,12 +168,14 @@ impl Metrics {
     }
 
     /// Replaces all series.
-    pub fn set_unenforced_bindings(&self, bindings: &[String]) {
+    pub fn set_binding_problems(&self, unenforced: &[String], unverified: &[String]) {
         // A scrape holds this lock, and must not see the gap.
         let _scrapes = self.conditions.lock();
-        self.unenforced_bindings.reset();
-        for binding in bindings {
-            self.unenforced_bindings.with_label_values(&[binding]).set(1);
+        for (gauge, bindings) in [(&self.unenforced_bindings, unenforced), (&self.unverified_bindings, unverified)] {
+            gauge.reset();
+            for binding in bindings {
+                gauge.with_label_values(&[binding]).set(1);
+            }
         }
     }
 
@@ -319,7 +327,7 @@ mod tests {
         metrics.policies_pushed("taken");
         metrics.overrides_pushed("taken");
         metrics.bindings_pushed("taken");
-        metrics.set_unenforced_bindings(&["a/b".to_owned()]);
+        metrics.set_binding_problems(&["a/b".to_owned()], &["a/c".to_owned()]);
         metrics.gateway_object_written("ReferenceGrant", "create");
         metrics.set_backups("a/b", Some(&BackupStatus::default()), false);
         metrics.set_conditions("RateLimitCluster", "a/b".to_owned(), &ready(ConditionStatus::True, Reason::Serving));

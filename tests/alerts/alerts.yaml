@@ -359,6 +359,20 @@ tests:
         summary: 'the binding shop/api is not enforced, or counts nothing'
         runbook_url: docs/guides/runbook.md#bindings-are-not-enforced
   - {eval_time: 22m, alertname: QuorateBindingsNotEnforced, exp_alerts: []}
+- name: a binding is not verified for 20 minutes
+  interval: 1m
+  input_series:
+  - {series: 'quorate_operator_binding_unverified{binding="shop/api", pod="operator-1"}', values: '1x20 stale'}
+  alert_rule_test:
+  - {eval_time: 14m, alertname: QuorateBindingUnverified, exp_alerts: []}
+  - eval_time: 16m
+    alertname: QuorateBindingUnverified
+    exp_alerts:
+    - exp_labels: {severity: warning, binding: shop/api}
+      exp_annotations:
+        summary: "the operator cannot verify that the routes of the binding shop/api work"
+        runbook_url: docs/guides/runbook.md#a-binding-is-not-verified
+  - {eval_time: 22m, alertname: QuorateBindingUnverified, exp_alerts: []}
 - name: a node on an old disk, and an unexpected answer
   interval: 1m
   input_series:

@@ -304,6 +304,13 @@ groups:
     annotations:
       summary: 'the binding {{ $labels.binding }} is not enforced, or counts nothing'
       runbook_url: docs/guides/runbook.md#bindings-are-not-enforced
+  - alert: QuorateBindingUnverified
+    expr: max by (binding) (quorate_operator_binding_unverified) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'the operator cannot verify that the routes of the binding {{ $labels.binding }} work'
+      runbook_url: docs/guides/runbook.md#a-binding-is-not-verified
   - alert: QuorateBackupFails
     expr: max by (cluster) (quorate_operator_backup_failing) == 1
     for: 15m

@@ -108,6 +108,7 @@ pub fn conditions() -> Result<String, Box<dyn Error>> {
     for condition in ConditionType::ALL {
         let resource = match condition {
             ConditionType::Accepted | ConditionType::Enforced => "QuotaPolicy, QuotaOverride, QuotaBinding",
+            ConditionType::Verified => "QuotaBinding",
             _ => "RateLimitCluster",
         };
         writeln!(page, "| `{condition}` | {resource} | {} |", condition.meaning())?;

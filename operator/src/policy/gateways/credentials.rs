@@ -94,7 +94,7 @@ async fn client_verdict(
         }
         Ok(entries) => Ok(files.verdict_of_nodes(entry(&entries, "tls.crt"), UnixTime::now())),
         Err(error) if error.is_rejection() => {
-            Ok(Verdict::Unknown(format!("the operator may not read Secret {}", policy_ref(name))))
+            Ok(Verdict::Unknown(format!("the operator may not read Secret {}; allow that", policy_ref(name))))
         }
         Err(error) => Err(error),
     }

@@ -60,7 +60,7 @@ impl NodeFiles<'_> {
             return Verdict::Refused("it has none of the subjectAltNames; correct them, or the certificate".to_owned());
         }
         let Some(trusted) = trusted.map(certificates) else {
-            let why = "the BackendTLSPolicy has CAs that are not in a ConfigMap or Secret that the operator can read";
+            let why = "the BackendTLSPolicy has CAs that the operator cannot read; put them into a ConfigMap or Secret";
             return Verdict::Unknown(why.to_owned());
         };
         let algorithms = default_provider().signature_verification_algorithms.all;

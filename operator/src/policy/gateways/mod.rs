@@ -142,20 +142,21 @@ impl GatewayReconciler<'_> {
         self.unreported.extend(plan.reports.keys().filter(|name| prepare(name).is_some()).cloned());
         let writer = StatusWriter { context: self.context, cache: self.cache, heartbeat: &self.heartbeat };
         writer.write(&mut self.unreported, inbox, prepare).await;
-        self.report_unenforced();
+        self.report_problems();
         if !plan.reports.is_empty() {
             self.context.metrics.reconciled(CONTROLLER, started.elapsed());
         }
         !has_written && are_published && self.unreported.is_empty()
     }
 
-    fn report_unenforced(&self) {
-        let unenforced = |binding: &Arc<BindingSummary>| {
-            let is_it = |it: &&Condition| it.type_ == ConditionType::Enforced.as_str() && it.status == "False";
-            binding.status.as_ref()?.conditions.iter().find(is_it).map(|_| policy_ref(&binding.name))
+    fn report_problems(&self) {
+        let with = |is_it: fn(&Condition) -> bool| -> Vec<_> {
+            let has_it = |it: &&Arc<BindingSummary>| it.status.iter().flat_map(|it| &it.conditions).any(is_it);
+            self.cache.bindings().listed().filter(has_it).map(|binding| policy_ref(&binding.name)).collect()
         };
-        let names: Vec<_> = self.cache.bindings().listed().filter_map(unenforced).collect();
-        self.context.metrics.set_unenforced_bindings(&names);
+        let unenforced = with(|it| it.type_ == ConditionType::Enforced.as_str() && it.status == "False");
+        let unverified = with(|it| it.reason == Reason::Unverified.as_str());
+        self.context.metrics.set_binding_problems(&unenforced, &unverified);
     }
 
     /// `None` until every watch has listed or failed: what is not listed yet would look missing.

@@ -17,6 +17,7 @@ mod retirement;
 mod route;
 #[cfg(test)]
 mod tests;
+mod unverified;
 #[cfg(test)]
 mod world;
 
@@ -25,8 +26,8 @@ use std::sync::Arc;
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use quorate_api::http::policy_ref;
-use quorate_crds::Reason;
 use quorate_crds::warnings::WARNINGS_MAX;
+use quorate_crds::{Reason, WarningReason};
 use quorate_limits::PolicyName;
 
 use super::cluster_facts::ClusterFacts;
@@ -163,6 +164,8 @@ impl<'a> GatewayPlanner<'a> {
         let whole = Outcome::of_delivery(binding, delivery);
         let mut seen = HashSet::new();
         warnings.retain(|warning| seen.insert(warning.clone()));
+        // The condition `Verified` depends on these, so they must not be cut off.
+        warnings.sort_by_key(|warning| !warning.is(WarningReason::Unverified));
         warnings.truncate(WARNINGS_MAX);
         self.plan
             .reports

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use quorate_api::http::policy_ref;
-use quorate_crds::{StatusWarning, WarningReason};
 use quorate_limits::PolicyName;
 use quorate_limits::binding::Binding;
 
@@ -124,15 +123,28 @@ fn missing_step_of_gateway(
     (!known.allows(client, binding)).then(|| MissingStep::of_secured(&step))
 }
 
-/// Warns of the certificates that the operator could not check.
-pub fn unverified(cluster: &ClusterFacts, gateway: Option<&ObjectSummary<Gateway>>) -> Option<StatusWarning> {
-    let known = cluster.secrets.as_ref()?;
-    let of_gateway = gateway.and_then(|it| known.of_gateways.get(it.content.client_certificate.as_ref()?));
-    let ((Verdict::Unknown(why), _) | (_, Some(Verdict::Unknown(why)))) = (&known.of_nodes, of_gateway) else {
-        return None;
+/// Why the operator cannot know whether the proxies and the nodes accept each other, and what to do.
+pub fn unverified_handshake(
+    cluster: &ClusterFacts,
+    objects: &GatewayObjects,
+    gateway: &ObjectSummary<Gateway>,
+) -> Option<String> {
+    let key = ClusterKey::of(&*cluster.resource);
+    tls_policy(&key, objects)?;
+    let Some(known) = &cluster.secrets else {
+        return Some(format!("the operator cannot read the Secrets of RateLimitCluster {key}; its log says why"));
     };
-    let message = format!("the binding stays Enforced if a certificate does not fit, because {why}; send a request");
-    Some(StatusWarning::new(WarningReason::LikelyMistake, &message))
+    let of_gateway = gateway.content.client_certificate.as_ref().and_then(|secret| known.of_gateways.get(secret));
+    if let (Verdict::Unknown(why), _) | (_, Some(Verdict::Unknown(why))) = (&known.of_nodes, of_gateway) {
+        return Some(why.clone());
+    }
+    // Envoy Gateway's own configuration can hold an EnvoyProxy too, so reading these objects would not settle it.
+    (!gateway.content.has_backend_tls).then(|| {
+        format!(
+            "Gateway {} takes its TLS settings from an EnvoyProxy, which the operator does not read; set its spec.tls.backend",
+            policy_ref(&gateway.name)
+        )
+    })
 }
 
 /// Whether the cluster offers TLS, and still serves proxies that do not use it.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use quorate_crds::binding_status::{ANCESTORS_MAX, AncestorRef, AncestorStatus, CONTROLLER_NAME, ROUTES_CHARS_MAX};
 use quorate_crds::conditions::{Finding, MESSAGE_CHARS_MAX, set_condition, set_kstatus};
-use quorate_crds::{ConditionStatus, ConditionType, QuotaBindingStatus, Reason, StatusWarning};
+use quorate_crds::{ConditionStatus, ConditionType, QuotaBindingStatus, Reason, StatusWarning, WarningReason};
 
 use crate::policy::cache::binding_summary::BindingSummary;
 use crate::policy::cache::delivery::Delivery;
@@ -117,7 +117,17 @@ impl Outcome {
     }
 }
 
-/// The status, and the findings of its top-level conditions.
+/// `Enforced` does not depend on it, because installations of 0.4.0 wait for that with fewer permissions.
+fn verification(enforced: &Finding, warnings: &[StatusWarning]) -> Finding {
+    let (status, reason, message) = match warnings.iter().find(|it| it.is(WarningReason::Unverified)) {
+        _ if enforced.status != True => (False, Reason::NotEnforced, "the condition Enforced says why"),
+        Some(warning) => (False, Reason::Unverified, warning.message.as_str()),
+        None => (True, Reason::AllChecked, "the operator has found nothing that breaks a route of the binding"),
+    };
+    Finding { condition: ConditionType::Verified, status, reason, message: message.to_owned() }
+}
+
+/// The status, and the findings of its top-level conditions `Accepted` and `Enforced`.
 pub fn binding_status(
     binding: &BindingSummary,
     report: &BindingReport,
@@ -159,6 +169,7 @@ pub fn binding_status(
             Vec::new()
         },
     };
+    set_condition(&mut status.conditions, &verification(&findings[1], &report.warnings), binding.generation, now);
     set_kstatus(&mut status.conditions, now);
     (status, findings)
 }

@@ -1,10 +1,8 @@
 //! Finds why requests on a route fail for a reason other than its quota.
 
 use quorate_api::http::policy_ref;
-use quorate_crds::{StatusWarning, WarningReason};
 
 use super::GatewayPlanner;
-use crate::policy::cache::foreign::Unreadable;
 use crate::policy::cache::foreign::attached::AttachedKind;
 use crate::policy::cache::foreign::kinds::{HttpRoute, InvalidListener, ListenerSet, Reference, RouteParent};
 use crate::policy::cache::foreign::object::{ForeignKind as _, ObjectSummary};
@@ -18,16 +16,6 @@ impl GatewayPlanner<'_> {
             .or_else(|| self.invalid_listener(route, parent))
             .or_else(|| invalid_policy(&self.security_policies, route, &parent.reference))
             .or_else(|| invalid_policy(&self.traffic_policies, route, &parent.reference))
-    }
-
-    /// Without these kinds, the operator cannot see that one of them breaks the route.
-    pub(super) fn unreadable_policies(&self, namespace: &str) -> Option<StatusWarning> {
-        let objects = self.inputs.objects;
-        let checks = [objects.security_policies.check(namespace), objects.traffic_policies.check(namespace)];
-        let why =
-            checks.into_iter().find_map(|it| if let Err(Unreadable::Because(why)) = it { Some(why) } else { None })?;
-        let message = format!("the binding stays Enforced if an invalid policy breaks its route, because {why}");
-        Some(StatusWarning::new(WarningReason::LikelyMistake, &message))
     }
 
     /// One listener is enough: the requests for its port and host fail.

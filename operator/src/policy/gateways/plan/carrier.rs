@@ -16,7 +16,7 @@ use crate::policy::cache::foreign::extension_policy::ExtensionPolicy;
 use crate::policy::cache::foreign::object::ForeignKind as _;
 use crate::policy::gateways::precedence::{Extension, Precedence};
 use crate::policy::gateways::render;
-use crate::policy::gateways::secured::{is_still_plain, missing_step, unverified};
+use crate::policy::gateways::secured::{is_still_plain, missing_step};
 use crate::policy::gateways::status::Outcome;
 
 impl<'a> GatewayPlanner<'a> {
@@ -118,7 +118,6 @@ impl<'a> GatewayPlanner<'a> {
                 let message = format!("RateLimitCluster {key} {} ({GUIDE}#a-secured-cluster)", step.what);
                 return Err(Outcome::new(Reason::ClientCertificateNeeded, message));
             }
-            warnings.extend(unverified(cluster, gateway));
         }
         if is_still_plain(cluster, objects) {
             let message = format!(

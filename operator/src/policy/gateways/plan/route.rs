@@ -82,8 +82,8 @@ impl<'a> GatewayPlanner<'a> {
             self.follow_without_cluster(summary, policies);
             return delivery.map(|it| vec![Outcome::of_delivery(summary, it); parents.len()]).unwrap_or_default();
         };
-        warnings.extend(self.unreadable_policies(&name.namespace));
         let bound = BoundRoute::new(summary, binding, delivery, cluster, policies);
+        warnings.extend(self.unverified(&bound));
         let planned = (!self.envoy_parents(policies.route).is_empty()).then(|| self.plan_carrier(&bound, warnings));
         let outcome = |parent: &RouteParent| match (self.obstacle(name, parent), &planned) {
             (Some(outcome), _) => outcome,

@@ -1,3 +1,4 @@
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_crds::conditions::MESSAGE_CHARS_MAX;
 use quorate_crds::{StatusWarning, WarningReason};
 use serde_json::{Value, json};
@@ -306,8 +307,6 @@ fn route_that_counts_nothing_or_does_not_work_is_not_enforced() {
         (notices(&enforced().ready(0)), notices(&World::new())),
         (vec!["r QuotaNotEnforced".to_owned()], vec![])
     );
-    let blind = enforced().lacking("SecurityPolicy", Unreadable::Because("it is forbidden".to_owned()));
-    assert!(blind.status().warnings[0].message.ends_with("it is forbidden"));
     let invalid = |kind, name, target: Value| {
         let policy = object("gateway.envoyproxy.io/v1alpha1", kind, name, &json!({ "targetRefs": [target] }));
         enforced().add(with(policy, &reported(&[["Accepted", "False", "Invalid"]])))
@@ -394,7 +393,44 @@ fn certificates_matter_even_without_tokens() {
         assert!(world.message().contains(expected), "{}", world.message());
     }
     let unknown = judged(Verdict::Unknown("why".to_owned()), Verdict::default());
-    assert!(unknown.status().warnings[0].message.contains("a certificate does not fit, because why"));
+    assert_unverified(&unknown, "work: why");
+}
+
+fn verified(world: &World) -> Condition {
+    world.status().conditions.into_iter().find(|it| it.type_ == "Verified").unwrap()
+}
+
+fn assert_unverified(world: &World, why: &str) {
+    let Condition { status, reason, message, .. } = verified(world);
+    assert_eq!([world.text(), status, reason], ["OnEveryMember", "False", "Unverified"], "{why}");
+    assert!(message.contains(why), "{message}");
+    assert_eq!(world.status().warnings[0], StatusWarning::new(WarningReason::Unverified, &message));
+}
+
+#[test]
+fn binding_is_verified_only_if_the_operator_can_read_all_that_could_break_its_route() {
+    assert_eq!(verified(&enforced()).status, "True");
+    assert_eq!(verified(&enforced().ready(0)).reason, "NotEnforced");
+    assert_eq!(verified(&enforced().lacking("SecurityPolicy", Unreadable::NotInstalled)).status, "True");
+    let warnings: Vec<_> =
+        (0..20).map(|it| StatusWarning::new(WarningReason::LikelyMistake, &it.to_string())).collect();
+    for kind in ["SecurityPolicy", "BackendTrafficPolicy", "BackendTLSPolicy", "Gateway"] {
+        let blind = enforced().lacking(kind, Unreadable::Because(format!("{kind} is forbidden")));
+        let warned =
+            Delivery::Stored { conflicts: BTreeMap::new(), is_on_every_member: true, warnings: warnings.clone() };
+        assert_unverified(&blind.delivery(warned), &format!("{kind} is forbidden"));
+    }
+
+    let service = json!({ "targetRefs": [{ "group": "", "kind": "Service", "name": "edge" }] });
+    let with_tls = enforced().cluster(&json!({ "clients": { "tlsSecretName": "tls" } }));
+    let with_tls = with_tls.add(gateway_object("BackendTLSPolicy", "shop/edge", &service));
+    assert_unverified(&with_tls, "cannot read the Secrets");
+    let with_tls = World { secrets: Some(ClientSecrets::default()), ..with_tls };
+    assert_unverified(&with_tls, "set its spec.tls.backend");
+    assert_eq!(
+        verified(&with_tls.change("gateways/eg", &json!({ "spec": { "tls": { "backend": {} } } }))).status,
+        "True"
+    );
 }
 
 #[test]
@@ -508,7 +544,10 @@ fn each_ancestor_has_its_own_conditions_and_the_binding_the_worst() {
     ];
     assert_eq!(ancestors.collect::<Vec<_>>(), expected);
     let whole: Vec<_> = status.conditions.iter().map(|it| format!("{} {}", it.type_, it.reason)).collect();
-    assert_eq!(whole, ["Accepted Unsupported", "Enforced Unsupported", "Reconciling Unsupported"]);
+    assert_eq!(
+        whole,
+        ["Accepted Unsupported", "Enforced Unsupported", "Verified NotEnforced", "Reconciling Unsupported"]
+    );
     assert_eq!(status.routes.as_deref(), Some("r, s, t"));
 }
 
