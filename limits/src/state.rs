@@ -86,7 +86,7 @@ impl ReplicatedState {
         if !self.level.has_statements() && level.has_statements() {
             self.register.peaks.raise(self.date.estimate(self.now).unwrap_or_default());
             let time = EditTime::of(self.account_clock());
-            Arc::make_mut(&mut self.table).raise_books(time);
+            Arc::make_mut(&mut self.table).raise_books(&time);
         }
         self.overrides.raise(level);
         if level > self.level {

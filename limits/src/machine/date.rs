@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::StateMachine;
 use crate::accounts::{note_expiries, store_last_plans};
 use crate::base::date::Date;
+use crate::tables::accounts::Rewind;
 
 impl StateMachine {
     /// The date of the last batch. `None` until the present leader has heard the clocks of a majority, and they have agreed once.
@@ -42,7 +43,7 @@ impl StateMachine {
 
     fn note_date_change(&mut self, before: Date, after: Date) {
         let state = &mut self.state;
-        let has_had_accounts = state.register.opened > 0;
+        let (has_had_accounts, count) = (state.register.opened > 0, state.register.peaks.count);
         if has_had_accounts {
             let moving = state.register.peaks.moving_leaps();
             state.register.peaks.note(before, after, state.now);
@@ -60,6 +61,7 @@ impl StateMachine {
             && (has_had_accounts || state.table.rows_with_books().next().is_some())
         {
             Arc::make_mut(&mut state.statements).note_rewind(ends);
+            Arc::make_mut(&mut state.table).rewind_books(Rewind { count, to: after.seconds() });
             // The closings of books go by the count, even if no account has seen the step.
             state.register.peaks.count = state.register.peaks.count.saturating_add((!has_had_accounts).into());
         }

@@ -21,10 +21,10 @@ impl StateMachine {
             table.record_edits(&before, self.state.now);
         }
         if self.state.level.has_accounts() {
-            table.record_books(&before, time);
+            table.record_books(&before, &time);
         }
         if self.state.level.keeps_use_of_deleted_policies() {
-            table.keep_deleted(&before, time);
+            table.keep_deleted(&before, &time);
         }
         self.state.index_domains();
         if self.revision() != before.revision() {

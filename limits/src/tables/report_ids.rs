@@ -47,7 +47,7 @@ pub(crate) struct Timing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Remembered {
     SameReport,
-    /// Another report has had it within the last minute.
+    /// Another report has had it within the last minute, or waits with it for its time.
     OtherReport,
 }
 
@@ -196,7 +196,9 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
         if self.times.is_waiting(key) {
             return Some(Remembered::SameReport);
         }
-        let (wanted, ids, mut found) = (ReportId::of(key, now), self.of_domain(domain_of(key.id))?, None);
+        let taken = (self.times.has_waiting() && self.times.is_taken(key.id)).then_some(Remembered::OtherReport);
+        let Some(ids) = self.of_domain(domain_of(key.id)) else { return taken };
+        let (wanted, mut found) = (ReportId::of(key, now), None);
         for earlier in ids.queue.with_id(wanted.id) {
             let age = age_seconds(earlier.second, now);
             if earlier.fingerprint == wanted.fingerprint && (has_time || age < ids.kept_seconds()) {
@@ -204,7 +206,7 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
             }
             found = (age < YOUNG_SECONDS).then_some(Remembered::OtherReport);
         }
-        found
+        found.or(taken)
     }
 
     /// The outcome of a new report whose time could let it count twice.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::closing::{Ended, Rewind};
 use super::graces::Graces;
 use super::{AccountClock, EndRange};
 use crate::base::date::Date;
@@ -21,14 +22,12 @@ const MINUTE_SECONDS: u64 = 60;
 const NUMBERS_PER_REVISION: u64 = 256;
 
 /// When a policy is written or deleted.
-#[derive(Clone, Copy)]
 pub(crate) struct EditTime {
     pub now: ClusterTime,
     today: Date,
     /// [`AccountClock::peak`]. `None` below [`INVOICES`](crate::base::level::INVOICES), where a retired book just ends.
     peak: Option<u64>,
-    /// [`AccountClock::reached`].
-    reached: u64,
+    ended: Ended,
     /// How often the date was set back.
     set_backs: u32,
 }
@@ -36,18 +35,18 @@ pub(crate) struct EditTime {
 impl EditTime {
     pub fn of(clock: AccountClock<'_>) -> Self {
         let peak = clock.has_terms().then(|| clock.peak());
-        Self { now: clock.now, today: clock.today, peak, reached: clock.reached(), set_backs: clock.peaks.count }
+        Self { now: clock.now, today: clock.today, peak, ended: Ended::at(clock), set_backs: clock.peaks.count }
     }
 
     /// The first full minute at or after a time, in seconds. No account has seen it, so it shortens no period that has ended.
-    fn closing_date(self, time: ClusterTime) -> u64 {
+    fn closing_date(&self, time: ClusterTime) -> u64 {
         let date = Date(self.today.0.saturating_add(time.0.saturating_sub(self.now.0)));
         let seconds = date.seconds() + u64::from(Date::from_seconds(date.seconds()) < date);
         seconds.max(self.peak.unwrap_or(0) + 1).next_multiple_of(MINUTE_SECONDS)
     }
 
     /// When the date reaches this second.
-    fn time_of(self, seconds: u64) -> ClusterTime {
+    fn time_of(&self, seconds: u64) -> ClusterTime {
         self.now.after(Date::from_seconds(seconds).0.saturating_sub(self.today.0))
     }
 }
@@ -155,10 +154,10 @@ impl Book {
         self.payer.filter(|payer| payer.removed_by.is_none_or(is_before)).map(|payer| payer.book)
     }
 
-    /// Whether a period with this end still takes late usage, if the date has been as late as `latest`. Both are in seconds.
+    /// Whether a period with this end in seconds still takes late usage. It was placed after so many steps back of the date.
     #[inline]
-    pub fn is_in_grace(&self, end: u64, latest: u64) -> bool {
-        latest.max(end) < self.graces.closes_at(end)
+    pub fn is_in_grace(&self, end: u64, set_backs: u32, clock: AccountClock<'_>) -> bool {
+        clock.latest_since(set_backs).max(clock.reached()).max(end) < self.graces.closes_at(end, set_backs)
     }
 
     /// The first end in a span that the date has `reached`, and whose grace is not over.
@@ -193,7 +192,7 @@ impl Book {
     }
 
     /// The book once its limit has gone at this revision.
-    fn retired(&self, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+    fn retired(&self, revision: u64, keep_ns: u64, time: &EditTime) -> Self {
         let use_ends = time.now.after(keep_ns);
         if time.peak.is_some() && self.is_current && keep_ns > 0 {
             return self.retired_until(use_ends, revision, keep_ns, time);
@@ -202,7 +201,7 @@ impl Book {
     }
 
     /// Periods end at the first closing date from `use_ends` on, and can be read for `keep_ns` more. A `Balance` is money, so no time drops it.
-    fn retired_until(&self, use_ends: ClusterTime, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+    fn retired_until(&self, use_ends: ClusterTime, revision: u64, keep_ns: u64, time: &EditTime) -> Self {
         let earlier = self.retirements.earlier.clone();
         let closes = self.calendar.is_some() && earlier.len() < CLOSINGS_MAX;
         let closing = closes.then(|| Closing { date: time.closing_date(use_ends), revision, set_backs_max: u32::MAX });
@@ -213,10 +212,10 @@ impl Book {
     }
 
     /// The book once its limit is back. A closing that has passed stays, because its periods are final.
-    fn returned(self, time: EditTime) -> Self {
+    fn returned(self, time: &EditTime) -> Self {
         let Retirements { closing, mut earlier, .. } = self.retirements;
         earlier.extend(closing.filter(|closing| Some(closing.date) <= time.peak).map(|closing| {
-            let has_leapt_behind = time.reached < closing.date;
+            let has_leapt_behind = time.ended.reached < closing.date;
             Closing { set_backs_max: time.set_backs.saturating_sub(has_leapt_behind.into()), ..closing }
         }));
         Self { is_current: true, retirements: Retirements { earlier, ..Retirements::default() }, ..self }
@@ -224,7 +223,7 @@ impl Book {
 
     /// The book once its policy lacks the field `accounts`. It outlasts the calendar period that its last closing has cut, or the
     /// counters would count again what was billed then.
-    fn without_accounts(self, keep_ns: u64, time: EditTime) -> Self {
+    fn without_accounts(self, keep_ns: u64, time: &EditTime) -> Self {
         let until = self.until.unwrap_or(time.now.after(keep_ns));
         let cut = self.retirements.earlier.last().zip(self.calendar.as_ref()).filter(|_| keep_ns > 0);
         let cut_ends = cut.map(|(closing, calendar)| time.time_of(closing.date + calendar.period.longest_seconds()));
@@ -285,7 +284,7 @@ impl Books {
     }
 
     /// The books after the policy was written at this revision. Those that lose their limit stay for `keep_ns`.
-    pub fn after(&self, policy: &Policy, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+    pub fn after(&self, policy: &Policy, revision: u64, keep_ns: u64, time: &EditTime) -> Self {
         let now = time.now;
         let (mut others, mut books) = (self.kept(now).cloned().collect::<Vec<_>>(), Vec::new());
         let has_counter = |limit: &&Limit| !limit.has_periods() && limit.algorithm != Algorithm::Concurrency;
@@ -301,11 +300,7 @@ impl Books {
             let graces = match &known {
                 // No statement of the policy can have been complete yet.
                 None if self.is_empty() => Graces::always(grace),
-                known => known
-                    .as_ref()
-                    .map(|it| it.graces.clone())
-                    .unwrap_or_default()
-                    .changed(grace, time.peak.unwrap_or(0)),
+                known => known.as_ref().map(|it| it.graces.clone()).unwrap_or_default().changed(grace, &time.ended),
             };
             books.push(Book {
                 number: known.as_ref().map_or(revision * NUMBERS_PER_REVISION + at, |book| book.number),
@@ -333,7 +328,7 @@ impl Books {
 
     /// The books after the policy was deleted at this revision. Below [`INVOICES`](crate::base::level::INVOICES) they stay as
     /// they are, and end with the policy's row.
-    pub fn after_deletion(&self, revision: u64, keep_ns: u64, time: EditTime) -> Self {
+    pub fn after_deletion(&self, revision: u64, keep_ns: u64, time: &EditTime) -> Self {
         if time.peak.is_none() {
             return self.clone();
         }
@@ -343,13 +338,18 @@ impl Books {
 
     /// Gives the books that were retired below [`INVOICES`](crate::base::level::INVOICES) the rules of that level. Their periods
     /// end when they would have been dropped. `row_ends` is that time for a deleted policy.
-    pub fn raise(&mut self, row_ends: Option<ClusterTime>, revision: u64, keep_ns: u64, time: EditTime) {
+    pub fn raise(&mut self, row_ends: Option<ClusterTime>, revision: u64, keep_ns: u64, time: &EditTime) {
         for book in self.0.iter_mut().filter(|book| book.is_kept(time.now) && (book.is_retired() || row_ends.is_some()))
         {
             if let Some(use_ends) = book.until.or(row_ends) {
                 *book = book.retired_until(use_ends, revision, keep_ns, time);
             }
         }
+    }
+
+    /// Must follow a step back of the date by more than a day.
+    pub fn rewind(&mut self, to: Rewind) {
+        self.0.iter_mut().for_each(|book| book.graces.rewind(to));
     }
 
     pub fn remove(&mut self, number: u64) {

@@ -27,6 +27,59 @@ fn latest_since(peaks: &Peaks, count: u32, today: u64) -> u64 {
     peaks.iter().find(|(before, _)| *before >= count).map_or(today, |(_, peak)| today.max(*peak))
 }
 
+/// Adds the date before a step back, which must be the lowest.
+fn with_peak(higher: impl Iterator<Item = (u32, u64)>, peak: (u32, u64)) -> Peaks {
+    let mut peaks: Vec<_> = higher.chain([peak]).collect();
+    if peaks.len() > PEAKS_MAX {
+        // Ends a few periods early, but reopens none.
+        peaks[0].0 = peaks.remove(1).0;
+    }
+    peaks.into()
+}
+
+/// Which periods had ended at some moment. A period that begins after a wrong date was corrected is not among them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Ended {
+    /// The later dates that only periods from before a long step back have seen.
+    peaks: Peaks,
+    /// The last end, in seconds, of all other periods.
+    pub reached: u64,
+}
+
+impl Ended {
+    pub fn at(clock: AccountClock<'_>) -> Self {
+        let reached = clock.reached();
+        Self { peaks: clock.peaks.peaks.iter().copied().filter(|(_, peak)| *peak > reached).collect(), reached }
+    }
+
+    #[cfg(test)]
+    pub fn by(reached: u64) -> Self {
+        Self { peaks: Peaks::default(), reached }
+    }
+
+    /// For a period that was placed when [`DatePeaks::count`] had this value.
+    #[inline]
+    pub fn has(&self, end: u64, count: u32) -> bool {
+        end <= latest_since(&self.peaks, count, self.reached)
+    }
+
+    pub fn rewind(&mut self, Rewind { count, to }: Rewind) {
+        if to < self.reached {
+            self.peaks = with_peak(self.peaks.iter().copied(), (count, self.reached));
+            self.reached = to;
+        }
+    }
+}
+
+/// A step back of the date by more than a day.
+#[derive(Clone, Copy)]
+pub(crate) struct Rewind {
+    /// [`DatePeaks::count`] before it.
+    pub count: u32,
+    /// In seconds.
+    pub to: u64,
+}
+
 /// A long step back of the date. The dates are in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Leap {
@@ -149,12 +202,8 @@ impl DatePeaks {
             self.leaps = kept.cloned().chain([leap]).collect();
         }
         let higher = self.peaks.iter().copied().filter(|(_, peak)| *peak > before.seconds());
-        let mut peaks: Vec<_> = higher.chain([(self.count, before.seconds())]).collect();
-        if peaks.len() > PEAKS_MAX {
-            // Ends a few periods early, but reopens none.
-            peaks[0].0 = peaks.remove(1).0;
-        }
-        (self.count, self.peaks) = (self.count.saturating_add(1), peaks.into());
+        self.peaks = with_peak(higher, (self.count, before.seconds()));
+        self.count = self.count.saturating_add(1);
     }
 
     /// Marks the leaps that a jump forward undoes: one from whose date it was still away, and with it the later ones, even if

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::account::{Account, PastTerms};
 pub(crate) use self::adjustment::StoredAdjustment;
 pub(crate) use self::books::{Book, BookAdditions, Books, EditTime};
-pub(crate) use self::closing::{AccountClock, DatePeaks, SinceRaise};
+pub(crate) use self::closing::{AccountClock, DatePeaks, Rewind, SinceRaise};
 pub(crate) use self::drawn::Payment;
 pub(crate) use self::end_range::EndRange;
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};

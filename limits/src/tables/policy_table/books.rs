@@ -6,7 +6,7 @@ use super::{PolicyRow, PolicyTable};
 use crate::base::time::ClusterTime;
 use crate::policy::accounts::AccountOptions;
 use crate::policy::{Limit, PolicyId, PolicyName};
-use crate::tables::accounts::{BookAdditions, Books, EditTime};
+use crate::tables::accounts::{BookAdditions, Books, EditTime, Rewind};
 
 impl PolicyRow {
     /// Its `keepUseFor` for accounts, also if it no longer has the field `accounts`.
@@ -17,7 +17,7 @@ impl PolicyRow {
 
 impl PolicyTable {
     /// Opens and retires the books of the policies that the last change has written.
-    pub fn record_books(&mut self, before: &Self, time: EditTime) {
+    pub fn record_books(&mut self, before: &Self, time: &EditTime) {
         for (id, row) in self.rows.iter_mut().filter(|(_, row)| row.revision > before.revision) {
             let (before, policy) = (before.rows.get(id), &row.policy);
             // The change that drops `accounts` by mistake may drop `keepUseFor` with it.
@@ -27,7 +27,7 @@ impl PolicyTable {
     }
 
     /// See [`Books::raise`].
-    pub fn raise_books(&mut self, time: EditTime) {
+    pub fn raise_books(&mut self, time: &EditTime) {
         for (id, row) in &mut self.rows {
             let (row_ends, keep_ns) = (self.kept.until.get_mut(id), row.keep_books_ns());
             row.books.raise(row_ends.as_deref().copied(), self.revision + 1, keep_ns, time);
@@ -36,6 +36,11 @@ impl PolicyTable {
             }
         }
         self.index_kept();
+    }
+
+    /// See [`Books::rewind`].
+    pub fn rewind_books(&mut self, to: Rewind) {
+        self.rows.values_mut().for_each(|row| row.books.rewind(to));
     }
 
     /// Removes books, given by their policies and numbers. A deleted policy then stays only for what else it keeps.

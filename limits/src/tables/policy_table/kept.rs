@@ -45,7 +45,7 @@ impl PolicyTable {
     }
 
     /// Keeps the use of the policies that the table had `before` the last change, if they ask for it.
-    pub fn keep_deleted(&mut self, before: &Self, time: EditTime) {
+    pub fn keep_deleted(&mut self, before: &Self, time: &EditTime) {
         let now = time.now;
         for (id, row) in before.rows() {
             if self.rows.contains_key(&id) {

@@ -205,7 +205,7 @@ fn namespace_that_keeps_the_most_use_gives_way_with_what_ends_first() {
         table.put(Owner::Api, &all);
         let before = table.table.clone();
         table.change(&PolicyChange::ReplaceAll(Owner::Api, Vec::new()));
-        table.table.keep_deleted(&before, edit_time(0));
+        table.table.keep_deleted(&before, &edit_time(0));
         table.table.bound_kept(maxima);
         let kept: Vec<_> = table.table.kept_rows().map(|(_, row)| row.policy.name.name.as_str()).collect();
         assert_eq!((kept, table.table.rows.len(), table.table.bytes), (vec!["a", "c", "d"], 3, 0));
@@ -221,7 +221,7 @@ fn kept_use_takes_no_room_from_policies_and_is_bounded_itself() {
         let before = table.table.clone();
         let outcome = table.change(&PolicyChange::ReplaceAll(Owner::Api, (0..Policy::COUNT_MAX).map(one).collect()));
         assert_eq!(outcome, Applied { revision: round + 1 });
-        table.table.keep_deleted(&before, edit_time(round));
+        table.table.keep_deleted(&before, &edit_time(round));
     }
     assert_eq!(table.table.rows.len(), 2 * Policy::COUNT_MAX as usize);
     assert!(table.table.kept_rows().all(|(_, row)| row.policy.name.name.starts_with("p1-")));

@@ -83,6 +83,11 @@ impl ReportTimes {
         self.waiting_keys.contains(&(key.id, key.fingerprint))
     }
 
+    /// Whether any report with this id waits.
+    pub fn is_taken(&self, id: u128) -> bool {
+        self.waiting_keys.range((id, 0)..=(id, u128::MAX)).next().is_some()
+    }
+
     /// The bytes that the waiting ids of a domain have and may have, if there is no room for another.
     pub fn full(&self, domain: u64) -> Option<(u64, u64)> {
         let own = self.waiting_by_domain.get(&domain).copied().unwrap_or(0);

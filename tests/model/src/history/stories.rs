@@ -110,6 +110,12 @@ impl History {
                 [AwaitEnd, AwaitEnd, LateReport(other, 3), Wait(DAY + 30), Retry, Wait(8 * DAY), Retry],
             ]
             .concat(),
+            // The grace is edited while the date is far ahead, or after its correction.
+            7 if self.generator.happens(50) => {
+                let mut scenes = vec![Check(plan), MoveDate(800 * DAY), Check(plan), MoveDate(-800 * DAY)];
+                scenes.insert(self.generator.one_of(&[3, 4]), SetGrace);
+                [scenes, vec![Check(other), AwaitEnd, LateReport(plan, 3), Retry]].concat()
+            }
             // The date leaps back into a grace that was over.
             7 => vec![
                 SetGrace,

@@ -68,6 +68,11 @@ impl Life {
         end + self.earlier_graces.iter().find(|(until, _)| end <= *until).map_or(self.grace, |(_, grace)| *grace)
     }
 
+    /// Periods that end after a corrected date get the present grace, whatever the date was at its edit.
+    pub fn rewind(&mut self, today: u64) {
+        self.earlier_graces.iter_mut().for_each(|(until, _)| *until = today.min(*until));
+    }
+
     /// Whether a whole minute after one date and by another is in its grace at the date `reached`.
     pub fn has_end_in_grace(&self, (after, by): (u64, u64), reached: u64) -> bool {
         // Among ends with the same grace, the last one has it longest.
@@ -127,7 +132,7 @@ impl Model {
                 let life =
                     Life { number: self.book_numbers, grace: if is_first { grace } else { 0 }, ..Life::default() };
                 let life = self.books.entry(book.clone()).or_insert(life);
-                life.earlier_graces.extend((life.grace != grace).then_some((self.latest_date, life.grace)));
+                life.earlier_graces.extend((life.grace != grace).then_some((self.reached, life.grace)));
                 (life.grace, self.longest_grace) = (grace, self.longest_grace.max(grace));
             }
             let today_ns = self.today_ns();

@@ -109,6 +109,8 @@ impl Model {
         if before > self.today() + DAY {
             self.leaps.push((self.today(), self.reached));
             self.reached = 0;
+            let today = self.today();
+            self.books.values_mut().for_each(|life| life.rewind(today));
         }
         self.note_date();
         self.age_reports();

@@ -35,6 +35,11 @@ impl Report {
         self.at.is_none_or(|at| now < at + span)
     }
 
+    /// Until a minute after its arrival, or after its time. A report that has reached no account does not wait.
+    fn is_exclusive(&self, now: u64) -> bool {
+        self.is_younger(EXCLUSIVE, now) && (self.is_billed || !self.has_waited)
+    }
+
     fn must_be_known(&self, now: u64) -> bool {
         !self.may_be_gone && self.is_younger(self.span, now)
     }
@@ -110,7 +115,7 @@ impl Model {
                     "a report with a time is billed twice",
                     detail,
                 )?;
-                let is_taken = earlier().any(|it| !it.has_waited && it.is_younger(EXCLUSIVE, self.now));
+                let is_taken = earlier().any(|it| it.is_exclusive(self.now));
                 ensure(!is_taken, "two reports within a minute have one id", detail)?;
                 ensure(answer.decision.admitted, "a report is denied", detail)?;
                 let lines = self.lines(charges);

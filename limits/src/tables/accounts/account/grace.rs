@@ -11,14 +11,14 @@ impl Account {
     pub(super) fn is_in_grace(&self, tally: &Tally, book: &Book, clock: AccountClock<'_>) -> bool {
         let is_newest = tally.number == self.newest().number;
         let set_backs = if is_newest { Some(self.head().set_backs) } else { tally.grace_set_backs };
-        set_backs.is_some_and(|count| book.is_in_grace(tally.end, clock.latest_since(count).max(clock.reached())))
+        set_backs.is_some_and(|count| book.is_in_grace(tally.end, count, clock))
     }
 
     /// Skips a number if the period before a new one is missing, and may yet be created. Reservations refer to periods by their
     /// numbers, so these cannot change later.
     pub(super) fn leave_room_for_previous(&mut self, previous_end: u64, book: &Book, clock: AccountClock<'_>) {
         let start = self.newest().start;
-        if previous_end < start && book.is_in_grace(start, clock.reached()) {
+        if previous_end < start && book.is_in_grace(start, clock.peaks.count, clock) {
             let newest = &mut self.stored.head_mut().newest;
             newest.number = newest.number.wrapping_add(1);
         }
@@ -35,7 +35,8 @@ impl Account {
     pub fn room_for_previous(&self, book: &Book, clock: AccountClock<'_>) -> Option<Bounds> {
         let (&Tally { number, start: end, .. }, older) = (self.newest(), self.stored.history().older);
         let (free, start) = older.last().map_or((0, 0), |last| (last.number.wrapping_add(1), last.end));
-        let is_open = free < number && start < end && end <= clock.reached() && book.is_in_grace(end, clock.reached());
+        let is_open =
+            free < number && start < end && end <= clock.reached() && book.is_in_grace(end, clock.peaks.count, clock);
         is_open.then_some(Bounds { start, end })
     }
 

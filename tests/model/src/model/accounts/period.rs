@@ -31,6 +31,8 @@ pub struct Period {
     /// The latest date since it began.
     pub latest_date: u64,
     pub has_ended: bool,
+    /// Once it has ended: the date at which its grace is over. No edit changes that.
+    pub end_of_grace: Option<u64>,
     /// Whether it has ended, and takes no more late usage.
     pub is_past_grace: bool,
     /// What its account remembered when it ended.

@@ -90,7 +90,8 @@ impl Account {
         }
         newest.reach(model.today());
         for period in self.periods.iter_mut().filter(|period| period.has_ended) {
-            period.is_past_grace |= model.reached.max(period.latest_date) >= life.end_of_grace(period.end);
+            let end_of_grace = *period.end_of_grace.get_or_insert_with(|| life.end_of_grace(period.end));
+            period.is_past_grace |= model.reached.max(period.latest_date) >= end_of_grace;
         }
     }
 }
