@@ -531,8 +531,8 @@ spec:
                 type: array
               conditions:
                 description: |-
-                  `Accepted` and `Enforced`, which are true only if they are true for all routes; `Reconciling` or `Stalled` while
-                  the binding is not enforced.
+                  `Accepted`, `Enforced` and `Verified`, which are true only if they are true for all routes; `Reconciling` or
+                  `Stalled` while the binding is not enforced.
                 items:
                   properties:
                     lastTransitionTime:
@@ -605,6 +605,7 @@ spec:
                         policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
                         `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
                         `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
                         `LikelyMistake`: anything else. Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
@@ -963,6 +964,7 @@ spec:
                         policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
                         `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
                         `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
                         `LikelyMistake`: anything else. Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
@@ -1812,6 +1814,7 @@ spec:
                         policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
                         `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
                         `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
                         `LikelyMistake`: anything else. Later versions may add reasons.
                       maxLength: 64
                       minLength: 1

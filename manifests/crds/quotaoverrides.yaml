@@ -332,6 +332,7 @@ spec:
                         policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
                         `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
                         `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
                         `LikelyMistake`: anything else. Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
