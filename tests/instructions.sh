@@ -21,7 +21,7 @@ count() {
 
 result=0
 lines=()
-for run in single:100 batch:100 batch:20000 calendar:1000 override:1000 account:1000; do
+for run in single:100 batch:100 batch:20000 calendar:1000 override:1000 fixed-override:1000 account:1000; do
   kind=${run%:*}
   clients=${run#*:}
   name="$kind, $clients clients"

@@ -13,7 +13,7 @@ use quorate_limits::{
     Settings, StateMachine, ValueMatch, feature_level,
 };
 
-const USAGE: &str = "usage: decide single|batch|calendar|override|account REQUESTS CLIENTS";
+const USAGE: &str = "usage: decide single|batch|calendar|override|fixed-override|account REQUESTS CLIENTS";
 /// The session of the one node.
 const SESSION: SessionId = SessionId(1);
 /// Commands in a batch.
@@ -33,6 +33,8 @@ enum Case {
     Calendar,
     /// A `CalendarWindow`, and an override for each client.
     Override,
+    /// A `FixedWindow`, and an override for each client. Unlike a calendar window, its counters then have variants.
+    FixedOverride,
     /// A `CalendarWindow` with accounts.
     Account,
 }
@@ -44,9 +46,14 @@ impl Case {
             "batch" => Self::Batch,
             "calendar" => Self::Calendar,
             "override" => Self::Override,
+            "fixed-override" => Self::FixedOverride,
             "account" => Self::Account,
             _ => return None,
         })
+    }
+
+    fn has_overrides(self) -> bool {
+        matches!(self, Self::Override | Self::FixedOverride)
     }
 }
 
@@ -57,7 +64,7 @@ fn name(name: &str) -> PolicyName {
 fn policy(case: Case) -> Policy {
     let month = Calendar { period: Period::Month, time_zone: "UTC".into(), starts_on: 1 };
     let (algorithm, window_ns, calendar) = match case {
-        Case::Single | Case::Batch => (Algorithm::FixedWindow, Period::Day.nominal_ns(), None),
+        Case::Single | Case::Batch | Case::FixedOverride => (Algorithm::FixedWindow, Period::Day.nominal_ns(), None),
         _ => (Algorithm::CalendarWindow, Period::Month.nominal_ns(), Some(month)),
     };
     Policy {
@@ -117,7 +124,7 @@ fn cluster(case: Case, clients: &[String]) -> Result<StateMachine, Box<dyn Error
     for part in [open, Part::RaiseFeatureLevel(feature_level::LATEST), Part::SetDate(date)] {
         apply(&mut machine, EncodedPart::new(&part)?, 1)?;
     }
-    let put = clients.iter().filter(|_| case == Case::Override).map(|client| quota_override(client)).collect();
+    let put = clients.iter().filter(|_| case.has_overrides()).map(|client| quota_override(client)).collect();
     let commands = EncodedCommands::from_iter([
         Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy(case)])),
         Command::ChangeOverrides(OverrideChange { owner: Owner::Direct, put, delete: Vec::new() }),
@@ -152,7 +159,7 @@ fn respond(rules: &Rules, request: &Request, matched: &Matched) {
 /// Fails unless the requests of a client were charged under the limit of the case, because a refusal costs less.
 fn verify(machine: &StateMachine, case: Case, request: &Request, charged: usize) -> Result<(), Box<dyn Error>> {
     let read = matched(&machine.rules(), &Request { hits: 0, ..request.clone() }, machine.now());
-    let limit = if case == Case::Override { 2 * LIMIT } else { LIMIT };
+    let limit = if case.has_overrides() { 2 * LIMIT } else { LIMIT };
     match machine.evaluate(machine.now(), &command(&read)) {
         Outcome::Decided(it) if it.limits.iter().map(|it| it.remaining).eq([limit - charged as u64]) => Ok(()),
         other => Err(format!("after {charged} requests of the first client: {other:?}").into()),

@@ -489,6 +489,13 @@ impl Level {
         self.0 >= INVOICES
     }
 
+    /// A charge whose override has the policy's terms is evaluated like one without an override. Before, it went through the
+    /// variants, for the same decision.
+    #[inline]
+    pub const fn skips_variants_of_same_terms(self) -> bool {
+        self.0 >= INVOICES
+    }
+
     /// An adjustment has a note and the figures before it, and is kept as long as its period. Before, it was kept for 35 days.
     #[inline]
     pub const fn traces_adjustments(self) -> bool {

@@ -9,6 +9,7 @@ use crate::base::time::ClusterTime;
 use crate::log::accounts::TOTAL_MAX;
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::{LimitState, Total};
+use crate::policy::quota_override::Overridden;
 use crate::policy::{Limit, Overdraft, PolicyId};
 use crate::tables::algorithm::calendar_window::OpenWindow;
 use crate::tables::algorithm::{self, CounterValue, Evaluation, legacy};
@@ -68,11 +69,16 @@ impl DecisionContext<'_> {
             (charge.policy, self.demand(row, charge, (limit, at), limit.soft));
         if self.level.has_variants() && limit.has_variants() {
             let stored = self.counters.get_labelled(id, policy);
-            if self.stays_plain(row, charge, stored.as_ref()) && (!may_repeat || writes.get(id).is_none()) {
+            let is_overridden = charge.resolved.overridden != Overridden::None;
+            // A later charge of the same request would take an earlier one for one without an override.
+            let is_first = !may_repeat || (!is_overridden && writes.get(id).is_none());
+            if is_first && self.stays_plain((row, charge), (limit, at), stored.as_ref()) {
                 let (value, algorithm) = (stored.as_ref().map(|(value, _)| value), limit.algorithm);
                 let label = stored.as_ref().map(|(_, label)| *label).filter(|label| *label != Label::default());
-                let (label, weight) =
-                    (label.unwrap_or_else(|| self.label(limit)), value.map_or(0, CounterValue::weight));
+                let (label, weight) = (
+                    label.unwrap_or_else(|| self.label(limit)).overridden(is_overridden),
+                    value.map_or(0, CounterValue::weight),
+                );
                 let (Evaluation { charged, limit_state }, forgiven) =
                     self.evaluate(value, admission, (limit, &[]), (id, policy), hits);
                 let write = Write { charged, id, policy, algorithm, label, hits, forgiven, weight, repeated: false };

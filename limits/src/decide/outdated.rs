@@ -69,7 +69,9 @@ impl<'a> DecisionContext<'a> {
 
     fn other_override(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {
         let changed = || Some(Outcome::OverridesChanged { revision: self.overrides.revision() });
-        if charge.resolved.overrides_revision < self.overrides.revision_of(row) {
+        // The first comparison saves a lookup: no policy's revision is above the table's.
+        let matched = charge.resolved.overrides_revision;
+        if matched < self.overrides.revision() && matched < self.overrides.revision_of(row) {
             return changed();
         }
         let Overridden::Object(id) = charge.resolved.overridden else {

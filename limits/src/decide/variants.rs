@@ -22,15 +22,26 @@ impl<'a> DecisionContext<'a> {
         CounterSite::of(counter, row, limit, (self.counters, &self.reservations.charges))
     }
 
-    /// Whether a charge can skip the variants, because its counter has only the plain one before and after. Most can.
+    /// Whether a charge can skip the variants, because its counter has only the plain one before and after. Most can. The limit
+    /// comes with its position in the policy.
     #[inline]
-    pub(super) fn stays_plain(&self, row: &PolicyRow, charge: &Charge, stored: Option<&(CounterValue, Label)>) -> bool {
+    pub(super) fn stays_plain(
+        &self,
+        (row, charge): (&PolicyRow, &Charge),
+        (limit, at): (&Limit, usize),
+        stored: Option<&(CounterValue, Label)>,
+    ) -> bool {
+        let is_overridden = charge.resolved.overridden != Overridden::None;
+        let has_plain_terms = || {
+            let plain = row.limits(None).and_then(|limits| limits.get(at));
+            self.level.skips_variants_of_same_terms() && plain.is_some_and(|plain| plain.terms() == limit.terms())
+        };
         let is_plain = |(value, label): &(CounterValue, Label)| {
             !matches!(value.layout, CounterLayout::Variants(_))
-                && !label.is_overridden()
+                && (is_overridden || !label.is_overridden())
                 && !row.edits.may_affect(ClusterTime(value.words.0[0]))
         };
-        charge.resolved.overridden == Overridden::None
+        (!is_overridden || has_plain_terms())
             && charge.hits >= 0
             && stored.is_none_or(is_plain)
             && !row.edits.has_inherited(self.now)
