@@ -12,7 +12,7 @@ use super::file_identity::{self, FileIdentityStore};
 use super::file_log::{FileLog, chunk_bytes_max};
 use super::file_snapshot::FileSnapshotStore;
 use super::folder_watch::FolderWatch;
-use super::log_tail::check_tail;
+use super::log_tail::read_log;
 use super::replace_file::sync_folder_of;
 use super::{Disk, LogState, LogStore};
 
@@ -77,16 +77,16 @@ impl Disk {
         let log_folder = folder.join(LOG_FOLDER);
         fs::create_dir_all(&log_folder).map_err(|error| OpenError::io("create", &log_folder, error))?;
         let has_identity = identity.read()?.is_some();
-        let log_end = check_tail(&log_folder)?;
+        let content = read_log(&log_folder)?.content;
         let incomplete = |present, missing| {
             let folder = folder.to_owned();
             Err(OpenError::Incomplete { folder, present, missing })
         };
-        if has_identity && log_end == 0 {
+        if has_identity && content.end == 0 {
             // The log becomes durable before the identity, so it must have existed.
             return incomplete("node.json", "log");
         }
-        let log = FileLog::open_checked(&log_folder, log_end, chunk_bytes_max(&log_folder))?;
+        let log = FileLog::start(&log_folder, content, chunk_bytes_max(&log_folder))?;
         let state = log.state();
         if !has_identity && (state != LogState::default() || snapshots.is_present()) {
             return incomplete("a log or a snapshot", "node.json");

@@ -1,17 +1,41 @@
-//! The encoding of records in the log's files: the types for `raft-log`.
+//! The names of the log's files and the encoding of their records, both from the crate `raft-log`.
 
 use std::cmp::Ordering;
 use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::SyncSender;
 
 use bytes::Bytes;
+use raft_log::RaftLogRecord;
+use raft_log::chunked_wal::{ChunkId, Config};
 use raft_log::codeq::{Decode, Encode};
 
-use super::flushes::Flush;
-use super::{LogId, Vote, invalid};
+use super::{LogId, LogState, Vote, invalid};
 
 /// The longest payload that can be stored, in bytes. It is far above the largest batch, and limits what a damaged
 /// length may claim.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 16 << 20;
+
+/// The version of a checkpoint's encoding.
+const CHECKPOINT_VERSION: u8 = 1;
+
+pub(super) type LogRecord = RaftLogRecord<Kinds>;
+
+/// The file that begins at this offset of the whole log.
+pub(super) fn chunk_path(folder: &Path, start: u64) -> PathBuf {
+    folder.join(Config::chunk_file_name(ChunkId(start)))
+}
+
+/// The record with the whole state. `raft-log` has no constructor for it, so it is decoded from its fields.
+pub(super) fn checkpoint(state: LogState, owner: Option<Owner>) -> io::Result<LogRecord> {
+    let mut bytes = vec![CHECKPOINT_VERSION];
+    state.vote.map(StoredVote).encode(&mut bytes)?;
+    for id in [state.last, state.committed, state.purged] {
+        id.encode(&mut bytes)?;
+    }
+    owner.encode(&mut bytes)?;
+    Ok(LogRecord::Checkpoint(Decode::decode(&bytes[..])?))
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Kinds;
@@ -20,7 +44,7 @@ impl raft_log::Types for Kinds {
     type LogId = LogId;
     type LogPayload = Payload;
     type Vote = StoredVote;
-    type Callback = Flush;
+    type Callback = SyncSender<io::Result<()>>;
     type UserData = Owner;
 
     fn log_index(log_id: &LogId) -> u64 {
@@ -42,7 +66,7 @@ pub(super) struct Owner {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Payload(pub(super) Bytes);
 
-/// A vote, ordered by which one may replace another: `raft-log` refuses a lower one.
+/// A vote, ordered by which one may replace another: the log refuses a lower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StoredVote(pub(super) Vote);
 

@@ -14,6 +14,14 @@ pub(super) struct Replay {
 }
 
 impl Replay {
+    pub(super) fn state(&self) -> LogState {
+        self.state
+    }
+
+    pub(super) fn owner(&self) -> Option<Owner> {
+        self.owner
+    }
+
     /// Applies the next record; `opens_file` is set for the first one of a file. Fails with the reason when the record
     /// cannot follow those before it.
     pub(super) fn step(&mut self, record: &RaftLogRecord<Kinds>, opens_file: bool) -> Result<(), String> {

@@ -1,24 +1,37 @@
-//! Decides whether the end of the log is torn or the log is damaged, before the log is opened.
+//! Reads the log at a start, and decides whether its end is torn or the log is damaged.
 //!
 //! A crash can leave a record half written. Such a record is at the very end and was never acknowledged, so it may be
 //! cut off. Damage before the end of what was flushed, or followed by a valid record, is different: acknowledged data
 //! is lost, and the node must not vote with the rest.
+//!
+//! There is one exception. A write into the padding of the last file may reach the disk in any order, so valid records can follow
+//! a sector that still has its zeros.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use raft_log::RaftLogRecord;
 use raft_log::chunked_wal::Config;
 use raft_log::codeq::Decode;
 
+use super::LogState;
 use super::error::OpenError;
 use super::flushed_mark::FlushedMark;
-use super::log_codec::Kinds;
-use super::log_replay::Replay;
+use super::log_codec::LogRecord;
+use super::log_content::{LogContent, next_index};
+use super::log_index::Place;
 
 /// `raft-log` begins each record with its type: four bytes, with a value from 0 to this.
 const RECORD_TYPE_MAX: u8 = 5;
+const RECORD_TYPE_BYTES: usize = 4;
+/// A disk writes at least this many bytes at once.
+const SECTOR_BYTES: usize = 512;
+
+pub(super) struct ReadLog {
+    pub content: LogContent,
+    /// What was cut off, without the padding.
+    pub torn_bytes: u64,
+}
 
 #[derive(Debug)]
 pub(super) struct ChunkFile {
@@ -27,11 +40,12 @@ pub(super) struct ChunkFile {
     pub start: u64,
 }
 
-/// Cuts a torn end off the log in `folder` and makes the rest durable. Returns the offset at which the log ends (0 if
-/// it has no record), or why the log must not be opened.
-pub(super) fn check_tail(folder: &Path) -> Result<u64, OpenError> {
+/// Cuts a torn end off the log in `folder` and makes the rest durable. Returns its content, or why the log must not be
+/// opened.
+pub(super) fn read_log(folder: &Path) -> Result<ReadLog, OpenError> {
+    let flushed = FlushedMark::open(folder)?.read().unwrap_or(0);
     let chunks = chunk_files(folder)?;
-    let mut replay = Replay::default();
+    let mut content = LogContent::default();
     let mut end = chunks.first().map_or(0, |first| first.start);
     let mut torn = None;
     for (at, chunk) in chunks.iter().enumerate() {
@@ -45,7 +59,7 @@ pub(super) fn check_tail(folder: &Path) -> Result<u64, OpenError> {
             let reason = format!("it begins at {} of the log, but the files before it end at {end}", chunk.start);
             return Err(OpenError::damaged(&chunk.path, 0, reason));
         }
-        let (valid, damage) = scan(&bytes, &mut replay);
+        let (valid, damage) = scan(&bytes, chunk.start, &mut content);
         end = chunk.start + valid as u64;
         match damage {
             None => sync(&chunk.path)?,
@@ -55,8 +69,10 @@ pub(super) fn check_tail(folder: &Path) -> Result<u64, OpenError> {
             }
             Some(Damage::Unreadable(reason)) => {
                 let behind = match valid_record_behind(&bytes, valid) {
-                    Some(offset) => Some(format!("offset {offset}")),
-                    None => (!has_no_record(&chunks[at + 1..])?).then(|| "the next file".to_owned()),
+                    Some(offset) if end < flushed || at + 1 < chunks.len() || !has_hole(&bytes, valid, offset) => {
+                        Some(format!("offset {offset}"))
+                    }
+                    _ => (!has_no_record(&chunks[at + 1..])?).then(|| "the next file".to_owned()),
                 };
                 if let Some(behind) = behind {
                     let reason = format!("{reason}, and valid records follow at {behind}, so it is not a torn end");
@@ -68,43 +84,43 @@ pub(super) fn check_tail(folder: &Path) -> Result<u64, OpenError> {
         }
     }
     // A chunk file is created before its first record is written. Without a record there is no log yet.
-    let end = if chunks.first().is_some_and(|first| first.start == end) { 0 } else { end };
-    let flushed = FlushedMark::open(folder)?.read().unwrap_or(0);
+    let end = content.end;
     if end < flushed {
         let chunk = torn.map(|(at, _)| &chunks[at]).or(chunks.last());
         let (path, offset) = chunk.map_or((folder, 0), |chunk| (chunk.path.as_path(), end.saturating_sub(chunk.start)));
         let reason = format!("the log was flushed up to byte {flushed}, but only {end} bytes are valid");
         return Err(OpenError::damaged(path, offset, reason));
     }
-    if let Some((at, valid)) = torn {
-        cut_off(&chunks[at..], valid)?;
-    }
+    check_start(&content, folder)?;
+    let torn_bytes = torn.map_or(Ok(0), |(at, valid)| cut_off(&chunks[at..], valid))?;
     sync(folder)?;
-    Ok(end)
+    Ok(ReadLog { content, torn_bytes })
 }
 
-/// Cuts off everything after byte `end` of the log. None of it was flushed.
-pub(super) fn cut_back(folder: &Path, end: u64) -> Result<(), OpenError> {
-    let chunks = chunk_files(folder)?;
-    let behind = chunks.partition_point(|chunk| chunk.start < end);
-    let Some(last) = behind.checked_sub(1) else { return Ok(()) };
-    let keep = usize::try_from(end - chunks[last].start).unwrap_or(usize::MAX);
-    cut_off(&chunks[last..], keep)?;
-    sync(folder)
+/// Checks that the log begins right after what was purged. Otherwise its first files are missing.
+fn check_start(content: &LogContent, folder: &Path) -> Result<(), OpenError> {
+    let (LogState { purged, last, .. }, first) = (content.replay.state(), content.index.first());
+    if first.map_or(last == purged, |first| first == next_index(purged)) {
+        return Ok(());
+    }
+    let purged = purged.map_or("nothing".to_owned(), |purged| format!("everything up to record {purged}"));
+    let first = first.map_or("none exists".to_owned(), |first| format!("the first one is {first}"));
+    Err(OpenError::damaged(folder, None, format!("{purged} was purged, but of the records after it {first}")))
 }
 
-/// Keeps `keep` bytes of the first of these files, and nothing of the others.
-fn cut_off(chunks: &[ChunkFile], keep: usize) -> Result<(), OpenError> {
-    for (at, ChunkFile { path, .. }) in chunks.iter().enumerate().rev() {
+/// Keeps `keep` bytes of the first of these files, and nothing of the others. Returns how many bytes were torn.
+fn cut_off(chunks: &[ChunkFile], keep: usize) -> Result<u64, OpenError> {
+    let mut torn_bytes = 0;
+    for (at, chunk @ ChunkFile { path, .. }) in chunks.iter().enumerate().rev() {
         let keep = if at == 0 { keep } else { 0 };
-        let length = fs::metadata(path).map_err(|error| OpenError::io("read the length of", path, error))?.len();
-        if keep as u64 != length {
-            let bytes = length - (keep as u64).min(length);
+        let bytes = without_padding(&read(chunk)?).saturating_sub(keep);
+        if bytes > 0 {
             tracing::warn!(file = %path.display(), offset = keep, bytes, "cutting a torn end off the log");
         }
         cut(path, keep)?;
+        torn_bytes += bytes as u64;
     }
-    Ok(())
+    Ok(torn_bytes)
 }
 
 pub(super) fn chunk_files(folder: &Path) -> Result<Vec<ChunkFile>, OpenError> {
@@ -134,20 +150,22 @@ enum Damage {
     Misplaced(String),
 }
 
-/// Returns the length of the valid records from the start, and what is wrong after them.
-fn scan(bytes: &[u8], replay: &mut Replay) -> (usize, Option<Damage>) {
+/// Adds the valid records of the file that begins at `start`. Returns their length, and what is wrong after them.
+fn scan(bytes: &[u8], start: u64, content: &mut LogContent) -> (usize, Option<Damage>) {
     let mut rest = bytes;
     loop {
         let valid = bytes.len() - rest.len();
         if rest.is_empty() {
             return (valid, None);
         }
-        match RaftLogRecord::<Kinds>::decode(&mut rest) {
+        match LogRecord::decode(&mut rest) {
             Err(error) => return (valid, Some(Damage::Unreadable(error))),
             Ok(record) => {
-                if let Err(reason) = replay.step(&record, valid == 0) {
+                let place = Place { offset: start + valid as u64, length: bytes.len() - rest.len() - valid };
+                if let Err(reason) = content.add(record, place, valid == 0) {
                     return (valid, Some(Damage::Misplaced(reason)));
                 }
+                content.index.evict(content.end);
             }
         }
     }
@@ -156,7 +174,7 @@ fn scan(bytes: &[u8], replay: &mut Replay) -> (usize, Option<Damage>) {
 /// Whether none of these files begins with a valid record.
 fn has_no_record(chunks: &[ChunkFile]) -> Result<bool, OpenError> {
     for chunk in chunks {
-        if RaftLogRecord::<Kinds>::decode(&mut &read(chunk)?[..]).is_ok() {
+        if LogRecord::decode(&mut &read(chunk)?[..]).is_ok() {
             return Ok(false);
         }
     }
@@ -165,12 +183,23 @@ fn has_no_record(chunks: &[ChunkFile]) -> Result<bool, OpenError> {
 
 /// The offset of the first valid record after the damage at `damaged`.
 fn valid_record_behind(bytes: &[u8], damaged: usize) -> Option<usize> {
-    // An unwritten page consists of zeros up to the end, and contains no record.
-    let end = bytes.iter().rposition(|byte| *byte != 0)?;
-    (damaged + 1..end).find(|offset| {
+    (damaged + 1..without_padding(bytes)).find(|offset| {
         let mut rest = &bytes[*offset..];
-        matches!(rest, [0, 0, 0, kind, ..] if *kind <= RECORD_TYPE_MAX)
-            && RaftLogRecord::<Kinds>::decode(&mut rest).is_ok()
+        matches!(rest, [0, 0, 0, kind, ..] if *kind <= RECORD_TYPE_MAX) && LogRecord::decode(&mut rest).is_ok()
+    })
+}
+
+/// The length without the zeros at the end. Padding and unwritten pages consist of them, and contain no record.
+fn without_padding(bytes: &[u8]) -> usize {
+    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
+}
+
+/// Whether a sector between the damaged record and the next valid one has only zeros, apart from earlier records.
+fn has_hole(bytes: &[u8], damaged: usize, next: usize) -> bool {
+    (damaged / SECTOR_BYTES..=next / SECTOR_BYTES).any(|sector| {
+        let part = bytes.get(damaged.max(sector * SECTOR_BYTES)..(sector + 1) * SECTOR_BYTES);
+        // Each record begins with fewer zeros.
+        part.is_some_and(|part| part.len() >= RECORD_TYPE_BYTES && without_padding(part) == 0)
     })
 }
 

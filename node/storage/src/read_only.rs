@@ -13,7 +13,7 @@ use super::file_identity::FileIdentityStore;
 use super::file_log::{FileLog, chunk_bytes_max};
 use super::file_snapshot::FileSnapshotStore;
 use super::folder::LOG_FOLDER;
-use super::log_tail::{check_tail, chunk_files};
+use super::log_tail::{ReadLog, read_log};
 use super::{Identity, IdentityStore as _};
 
 /// The identity in a data folder, if there is one. The node may be running.
@@ -74,19 +74,11 @@ impl LogCopy {
 
 /// Opens the log in `folder`, and returns how many bytes of a torn end were cut off.
 fn open(folder: &Path) -> Result<Option<(FileLog, u64)>, OpenError> {
-    let before = chunk_bytes(folder)?;
-    let end = check_tail(folder)?;
-    if end == 0 {
+    let ReadLog { content, torn_bytes } = read_log(folder)?;
+    if content.end == 0 {
         return Ok(None);
     }
-    let torn_bytes = before - chunk_bytes(folder)?;
-    Ok(Some((FileLog::open_checked(folder, end, chunk_bytes_max(folder))?, torn_bytes)))
-}
-
-fn chunk_bytes(folder: &Path) -> Result<u64, OpenError> {
-    let length = |path: &Path| fs::metadata(path).map(|metadata| metadata.len());
-    let chunks = chunk_files(folder)?;
-    chunks.iter().map(|chunk| length(&chunk.path).map_err(|error| OpenError::io("read", &chunk.path, error))).sum()
+    Ok(Some((FileLog::start(folder, content, chunk_bytes_max(folder))?, torn_bytes)))
 }
 
 struct TemporaryFolder(PathBuf);
@@ -122,6 +114,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::log_tail::chunk_files;
     use crate::{Change, Disk, LogId, LogStore as _, Record, SnapshotStore as _, lock_for_reading};
 
     /// The content of every file below a folder.
@@ -150,7 +143,7 @@ mod tests {
         // What a crash may leave: a torn end, and unfinished files.
         let chunk = chunk_files(&folder.path().join(LOG_FOLDER)).unwrap().pop().unwrap().path;
         let whole = fs::read(&chunk).unwrap();
-        fs::write(&chunk, [&whole[..], &[0; 3]].concat()).unwrap();
+        fs::write(&chunk, [&whole[..], &[0, 0, 7, 0, 0]].concat()).unwrap();
         for leftover in ["node.tmp", "snapshot.1.tmp"] {
             fs::write(folder.path().join(leftover), "unfinished").unwrap();
         }

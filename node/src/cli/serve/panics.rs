@@ -1,6 +1,6 @@
 //! Stops the process when consensus code panics.
 //!
-//! openraft runs as several tasks (its core, the state machine, one for each follower), and raft-log writes on its own
+//! openraft runs as several tasks (its core, the state machine, one for each follower), and the log is written by another
 //! thread. A panic ends only one of them, and the node keeps running in part: for example, as a leader that no longer
 //! replicates to one follower (openraft #1544). So the node stops and reports the reason. Its supervisor restarts it,
 //! and the cluster continues meanwhile.
@@ -12,6 +12,8 @@ use tokio::sync::SetOnce;
 /// The crates whose panics stop the node, as they appear in the paths of their sources: openraft (#1544, ...) and those
 /// of the log.
 const CRATES: [&str; 3] = ["openraft", "raft-log", "chunked-wal"];
+/// Our own part of the log.
+const STORAGE: &str = "node/storage/";
 
 /// The first panic in consensus code of this process.
 #[derive(Clone, Debug, Default)]
@@ -42,13 +44,13 @@ impl Panics {
     }
 }
 
-/// Whether a source file belongs to one of [`CRATES`]: `…/openraft-0.10.0/src/core/raft_core.rs`, or without the
+/// Whether a source file belongs to [`STORAGE`] or one of [`CRATES`]: `…/openraft-0.10.0/src/core/raft_core.rs`, or without the
 /// version after `cargo vendor`.
 fn is_of_consensus(file: &str) -> bool {
     let is_one = |folder: &str| {
         CRATES.iter().any(|name| folder.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('-')))
     };
-    file.split('/').any(is_one)
+    file.starts_with(STORAGE) || file.split('/').any(is_one)
 }
 
 #[cfg(test)]
@@ -71,6 +73,7 @@ mod tests {
         for file in ["hyper-1.0.0/src/lib.rs", "openraftlike-1.0.0/src/lib.rs", "tokio-1.54.1/src/openraft.rs"] {
             assert!(!is_of_consensus(&format!("{registry}/{file}")), "{file}");
         }
+        assert!(is_of_consensus("node/storage/src/file_log.rs"));
         assert!(!is_of_consensus("node/server/src/http/mod.rs"));
     }
 

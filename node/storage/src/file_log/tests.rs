@@ -1,10 +1,11 @@
 use std::fs;
 use std::path::PathBuf;
-use std::sync::mpsc::channel;
+use std::sync::mpsc::sync_channel;
 
 use tempfile::TempDir;
 
 use super::*;
+use crate::log_codec::PAYLOAD_BYTES_MAX;
 use crate::log_tail::chunk_files;
 use crate::{LogId, Vote};
 
@@ -107,20 +108,64 @@ fn log_in_many_files_is_read_back_and_purged_file_by_file() {
 }
 
 #[test]
-fn files_of_purged_records_stay_open_until_they_are_deleted() {
+fn entries_beyond_the_cache_are_read_from_their_files_and_damage_is_noticed() {
     let folder = tempfile::tempdir().unwrap();
-    let log = FileLog::open_with(folder.path(), 1024).unwrap();
-    log.write(Change::Append(records(0..200))).unwrap();
+    let log = FileLog::open_with(folder.path(), 30_000).unwrap();
+    log.write(Change::Append(records(0..10_000))).unwrap();
+    assert_eq!(all(&log), records(0..10_000));
     flush(&log);
-    let open_files = || log.shared.flushes.deletion.lock().count();
-    assert_eq!(open_files(), 0);
-    log.write(Change::Purge(LogId { term: 2, index: 198 })).unwrap();
-    assert!(open_files() > 5, "{}", open_files());
-    // They are deleted after the first flush, so certainly before the second one.
+    assert_eq!(all(&log), records(0..10_000));
+    let file = chunk_files(folder.path()).unwrap().remove(0).path;
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[5000] ^= 1;
+    fs::write(&file, bytes).unwrap();
+    let error = log.read(0..1000, usize::MAX).unwrap_err().to_string();
+    assert!(error.starts_with("cannot read record ") && error.contains(&*file.to_string_lossy()), "{error}");
+}
+
+#[test]
+fn small_entries_rarely_change_the_size_of_their_file_and_closing_removes_the_padding() {
+    let (folder, file) = folder_with_log();
+    let (log, before) = (FileLog::open(folder.path()).unwrap(), on_disk(&folder));
+    let sizes = (10..110).map(|index| {
+        log.write(Change::Append(vec![record(index)])).unwrap();
+        flush(&log);
+        on_disk(&folder)
+    });
+    assert_eq!(sizes.collect::<std::collections::BTreeSet<_>>().len(), 1);
+    drop(log);
+    let added: usize = records(10..110).iter().map(record_bytes).sum();
+    assert_eq!(fs::metadata(file).unwrap().len(), before + added as u64);
+}
+
+#[test]
+fn changes_that_contradict_the_log_are_refused_and_leave_no_trace() {
+    let (folder, file) = folder_with_log();
+    let log = FileLog::open(folder.path()).unwrap();
+    log.write(Change::Purge(record(3).id)).unwrap();
+    log.write(Change::Committed(record(6).id)).unwrap();
     flush(&log);
+    let before = (log.state(), fs::read(&file).unwrap());
+    for change in [
+        Change::Append(records(11..12)),
+        Change::Vote(Vote { term: 1, ..VOTE }),
+        Change::TruncateAfter(Some(record(5).id)),
+        Change::TruncateAfter(None),
+    ] {
+        assert_eq!(log.write(change).unwrap_err().kind(), io::ErrorKind::InvalidInput);
+    }
     flush(&log);
-    assert_eq!(open_files(), 0, "deleted files use disk space until they are closed");
-    assert!(chunk_files(folder.path()).unwrap().len() <= 2);
+    assert!((log.state(), fs::read(&file).unwrap()) == before);
+}
+
+#[test]
+fn changes_wait_while_too_many_bytes_are_not_flushed() {
+    let folder = tempfile::tempdir().unwrap();
+    let (log, payload) = (FileLog::open(folder.path()).unwrap(), bytes::Bytes::from(vec![7; PAYLOAD_BYTES_MAX]));
+    for index in 0..5 {
+        log.write(Change::Append(vec![Record { payload: payload.clone(), ..record(index) }])).unwrap();
+    }
+    assert!(on_disk(&folder) >= UNFLUSHED_BYTES_MAX);
 }
 
 /// Sets the flushed mark as it is before later records are flushed.
@@ -341,12 +386,17 @@ fn oversized_payload_is_refused() {
 }
 
 #[test]
-fn log_that_cannot_create_its_next_file_returns_the_error() {
+fn log_that_cannot_create_its_next_file_fails_from_then_on() {
     let folder = tempfile::tempdir().unwrap();
     let log = FileLog::open_with(folder.path(), 300).unwrap();
     fs::remove_dir_all(folder.path()).unwrap();
-    let error = log.write(Change::Append(records(0..20))).unwrap_err();
-    assert_eq!(error.kind(), io::ErrorKind::NotFound);
+    log.write(Change::Append(records(0..20))).unwrap();
+    let first = log.flush_and_wait();
+    fs::create_dir(folder.path()).unwrap();
+    for result in [first, log.flush_and_wait(), log.write(Change::Vote(VOTE))] {
+        let error = result.unwrap_err();
+        assert!(error.kind() == io::ErrorKind::NotFound && error.to_string().contains(".wal: "), "{error}");
+    }
 }
 
 #[test]
@@ -377,7 +427,7 @@ fn largest_records_kept_after_snapshots_stay_within_their_disk_space() {
     const KEPT: u64 = 16 * MIB;
     const LARGEST: u64 = 4 * MIB;
     let folder = tempfile::tempdir().unwrap();
-    let log = FileLog::open_with(folder.path(), usize::try_from(CHUNK).unwrap()).unwrap();
+    let log = FileLog::open_with(folder.path(), CHUNK).unwrap();
     let payload = bytes::Bytes::from(vec![7; usize::try_from(LARGEST).unwrap()]);
     let mut bytes_max = 0;
     for index in 0..40 {

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 
 use quorate_node_platform::ClusterId;
-use tempfile::TempDir;
 
+use super::scratch;
 use crate::file_identity::FileIdentityStore;
 use crate::file_log::FileLog;
 use crate::file_snapshot::FileSnapshotStore;
@@ -16,7 +16,7 @@ use crate::*;
 
 const NODE: u64 = 7;
 /// Small, so that a short history spans several files.
-const CHUNK_BYTES_MAX: usize = 500;
+const CHUNK_BYTES_MAX: u64 = 500;
 
 /// All files of a folder, by their path in it.
 type Files = BTreeMap<PathBuf, Vec<u8>>;
@@ -29,12 +29,6 @@ struct StartState {
     image: Option<Bytes>,
     node: Option<u64>,
     boot: Option<u64>,
-}
-
-fn scratch() -> TempDir {
-    // In memory if possible: thousands of folders are opened.
-    let builder = tempfile::Builder::new();
-    builder.tempdir_in("/dev/shm").or_else(|_| builder.tempdir()).unwrap()
 }
 
 fn read_all(folder: &Path) -> Files {
@@ -313,6 +307,77 @@ fn crash_at_any_byte_of_the_last_writes_keeps_all_flushed_data() {
     }
     let Counts { started, refused } = all;
     figure(&format!("crash points of the log: {points}, {started} started correctly, {refused} refused"));
+}
+
+/// The sectors of a write in place reach the disk in any order. The write begins at different offsets of a sector.
+#[test]
+fn power_failure_during_a_write_in_place_keeps_all_flushed_data() {
+    const SECTOR: usize = 512;
+    let (scratch, mut counts) = (scratch(), Counts::default());
+    let (top, folder) = (scratch.path().join("top"), scratch.path().join("data"));
+    for shift in (0..SECTOR).step_by(if std::env::var_os("NIGHTLY").is_some() { 1 } else { 11 }) {
+        write_all(&top, &Files::new());
+        write_history(&top, NODE, 1);
+        let log = FileLog::open(&top.join("log")).unwrap();
+        let next = log.state().last.unwrap().index + 1;
+        log.write(Change::Append(vec![Record { id: LogId { term: 3, index: next }, payload: vec![7; shift].into() }]))
+            .unwrap();
+        flush(&log);
+        let before = read_all(&top);
+        write_all(&folder, &before);
+        let mut expected = vec![start(&folder, NODE).unwrap()];
+        let vote = Change::Vote(Vote { term: 9, node: 3, committed: true });
+        let appends = records(9, next + 1..next + 13).into_iter().map(|record| Change::Append(vec![record]));
+        for change in (shift % 2 == 0).then_some(vote).into_iter().chain(appends) {
+            log.write(change).unwrap();
+            let records = log.read(0..u64::MAX, usize::MAX).unwrap();
+            expected.push(StartState { log: log.state(), records, ..expected[0].clone() });
+        }
+        flush(&log);
+        let after = read_all(&top);
+        let (path, new) = after.iter().rfind(|(path, _)| path.extension().is_some_and(|kind| kind == "wal")).unwrap();
+        assert_eq!(new.len(), before[path].len(), "the write must be in place");
+        let sectors = (0..new.len() / SECTOR).map(|sector| sector * SECTOR..(sector + 1) * SECTOR);
+        let changed: Vec<_> = sectors.filter(|sector| new[sector.clone()] != before[path][sector.clone()]).collect();
+        assert!(changed.len() >= 2);
+        for written in 0..1 << changed.len() {
+            let mut files = before.clone();
+            for (_, sector) in changed.iter().enumerate().filter(|(bit, _)| written >> bit & 1 == 1) {
+                files.get_mut(path).unwrap()[sector.clone()].copy_from_slice(&new[sector.clone()]);
+            }
+            let case = format!("sectors {written:b} after {shift} bytes");
+            write_all(&folder, &files);
+            let found = start(&folder, NODE);
+            assert!(found.is_ok(), "{case}: {found:?}");
+            counts.count(found, &expected, &folder, &case);
+            // Once the mark covers the write, the same bytes mean that the disk has lost something.
+            files.insert("log/flushed".into(), after[Path::new("log/flushed")].clone());
+            write_all(&folder, &files);
+            counts.count(start(&folder, NODE), &expected[expected.len() - 1..], &folder, &case);
+        }
+    }
+    figure(&format!("writes torn in place: {} started correctly, {} refused", counts.started, counts.refused));
+}
+
+/// After a power failure the mark may lag behind what was acknowledged.
+#[test]
+fn flipped_bit_before_valid_records_is_refused_without_the_mark() {
+    let (top, scratch) = (scratch(), scratch());
+    write_history(top.path(), NODE, 1);
+    let log = FileLog::open(&top.path().join("log")).unwrap();
+    let next = log.state().last.unwrap().index + 1;
+    log.write(Change::Append(records(3, next..next + 20))).unwrap();
+    flush(&log);
+    let (mut files, folder) = (read_all(top.path()), scratch.path().join("data"));
+    files.remove(Path::new("log/flushed"));
+    let path = files.keys().rfind(|path| path.extension().is_some_and(|kind| kind == "wal")).unwrap().clone();
+    let last_record = files[&path].iter().rposition(|byte| *byte != 0).unwrap() - 80;
+    for at in 0..last_record {
+        let mut damaged = files.clone();
+        damaged.get_mut(&path).unwrap()[at] ^= 1 << (at % 8);
+        write_all(&folder, &damaged);
+        assert!(start(&folder, NODE).unwrap_err().contains("so it is not a torn end"), "byte {at}");
+    }
 }
 
 #[test]

@@ -1,1 +1,8 @@
 mod attacks;
+mod random_logs;
+
+fn scratch() -> tempfile::TempDir {
+    // In memory if possible: thousands of folders are opened.
+    let builder = tempfile::Builder::new();
+    builder.tempdir_in("/dev/shm").or_else(|_| builder.tempdir()).unwrap()
+}
