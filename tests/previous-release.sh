@@ -45,14 +45,17 @@ build_release() {
 }
 
 if [[ $optimized ]]; then
-  # With its own profile and versions of libraries: a gain from newer ones belongs to the newer release.
-  build_release --locked --release
+  # With its own profile, configuration and versions of libraries: a gain from newer ones belongs to the newer release.
+  (cd "$source" && build_release --locked --release)
   mv "$source/target/release/ratelimiter" "$output"
 else
   # It uses the libraries that are compiled for this version. For that it needs the same versions, profiles and features.
   # Cargo enables the features of all selected packages, so a package that is never built depends on all current crates.
   cp Cargo.lock "$source"
   sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$source/Cargo.toml"
+  # With the same relative path and times of its files, Cargo takes the stand-in for the one that it has compiled.
+  cp -a node/base2histogram "$source/node"
+  sed -n '/^\[patch/,/^$/p' Cargo.toml >>"$source/Cargo.toml"
   # The release's own crates are not optimized: that would take longer than its tests run.
   sed -n '/^quorate-/d; /^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
   install -D /dev/null "$source/current/src/lib.rs"

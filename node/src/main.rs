@@ -7,7 +7,7 @@ use mimalloc::MiMalloc;
 use quorate_node::cli::Cli;
 
 /// A request allocates many short-lived strings and lists on one thread and frees them on another.
-/// `.cargo/config.toml` has an option for its build.
+/// `.cargo/config.toml` has options for its build.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
@@ -24,5 +24,11 @@ mod tests {
         let buffers = [(); 8].map(|()| Vec::<u8>::with_capacity(100 << 10));
         let offsets = buffers.each_ref().map(|buffer| buffer.as_ptr().addr() % (64 << 10));
         assert_eq!(offsets, [offsets[0]; 8], "mimalloc was built without the option in .cargo/config.toml");
+    }
+
+    #[test]
+    fn allocator_turns_huge_pages_off() {
+        let are_off = rustix::thread::transparent_huge_pages_are_disabled().unwrap();
+        assert!(are_off, "mimalloc was built without the option in .cargo/config.toml");
     }
 }

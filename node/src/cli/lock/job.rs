@@ -93,6 +93,8 @@ pub(in crate::cli) fn exec(supervisor: i32, command: &[OsString]) -> Failure {
     if Pid::as_raw(getppid()) != supervisor {
         return Failure::of("the process that renews the lock has exited, so the command was not run");
     }
+    // Our allocator has turned them off, which the command would inherit. Without them it is only slower.
+    let _ = rustix::thread::disable_transparent_huge_pages(false);
     let error = Command::new(program).args(arguments).exec();
     eprintln!("ratelimiter: cannot run {}: {error}", program.display());
     Failure::Exited(if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE })
