@@ -86,6 +86,7 @@ impl StateMachine {
         }
         self.lock_events.clear();
         self.recalled_leases.clear();
+        self.has_only_decided = true;
         self.state.locks.advance(self.state.now, &mut self.lock_events);
         self.expire_overrides(date_before);
         if self.state.table.has_ended_use(self.state.now) {

@@ -52,6 +52,7 @@ pub struct StateMachine {
     lock_events: Vec<LockEvent>,
     called_waiters: Vec<ReservationId>,
     recalled_leases: Vec<CounterId>,
+    has_only_decided: bool,
 }
 
 impl Default for StateMachine {
@@ -76,7 +77,15 @@ impl StateMachine {
             (state.date, state.level),
         ));
         let (lock_events, called_waiters, recalled_leases) = (Vec::new(), Vec::new(), Vec::new());
-        Self { state, rules, writes: Writes::default(), lock_events, called_waiters, recalled_leases }
+        Self {
+            state,
+            rules,
+            writes: Writes::default(),
+            lock_events,
+            called_waiters,
+            recalled_leases,
+            has_only_decided: false,
+        }
     }
 
     /// Replaces the rules if the policies of the `touched` domains, the overrides, the bindings or the date have changed.
@@ -159,6 +168,11 @@ impl StateMachine {
     /// The counters whose leases must be returned, because a request in the last batch waits for them. Empties the list.
     pub fn take_recalled_leases(&mut self) -> Vec<CounterId> {
         std::mem::take(&mut self.recalled_leases)
+    }
+
+    /// Whether the last batch had nothing but plain decisions, or was empty.
+    pub fn has_only_decided(&self) -> bool {
+        self.has_only_decided
     }
 
     /// The lock that a waiting request has got. Its time counts from now.

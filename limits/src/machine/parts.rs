@@ -27,6 +27,7 @@ pub(super) struct OpenPart {
 
 impl StateMachine {
     pub(super) fn apply_part(&mut self, part: &Part, touched: &mut BTreeSet<String>) -> PartOutcome {
+        self.has_only_decided &= matches!(part, Part::Commands { .. });
         match part {
             // The removed node may have sent the part before it was removed.
             Part::OpenSession { node, .. } | Part::OpenNumberedSession { node, .. }
@@ -110,6 +111,7 @@ impl StateMachine {
         let mut decision = Decision::default();
         for command in stretch {
             let Command::Decide { revision, charges } = command else {
+                self.has_only_decided = false;
                 part.result.push(&self.apply_command(part.node, command, touched));
                 continue;
             };

@@ -1,20 +1,46 @@
-//! After each commit, openraft tells every follower in an append without entries. The next entry carries the same news.
-//! So the notice waits a moment for it, which saves half of all messages while requests come one after the other.
+//! After each commit, openraft notifies every follower in an append without entries. The next entry or heartbeat carries the
+//! same news. So a notice is sent only if somebody on a follower may wait for it, which plain decisions never do.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::stream::{self, Stream, StreamExt as _};
-use quorate_node_platform::Platform;
+use openraft_rt::AsyncRuntime as _;
+use quorate_node_platform::{Platform, wait_until};
+use tokio::sync::Notify;
 
-/// How much later a follower may apply the last entry. Decisions do not wait for that.
+use crate::peers::raft::Append;
+
+/// How long a needed notice waits for the next entry. That saves half of all messages while requests follow each other.
 const DELAY: Duration = Duration::from_millis(2);
 
-/// Leaves out each append that `may_wait`, if another follows within [`DELAY`].
-pub(super) fn merge<P: Platform, A: Send>(
-    appends: impl Stream<Item = A> + Unpin + Send,
-    may_wait: impl FnMut(&A) -> bool + Send,
-) -> impl Stream<Item = A> + Send {
-    stream::unfold((appends.fuse(), may_wait), |(mut appends, mut may_wait)| async move {
+/// The last log entry that followers should apply without waiting for a heartbeat.
+#[derive(Default)]
+pub(super) struct NeededCommit {
+    index: AtomicU64,
+    raised: Notify,
+}
+
+impl NeededCommit {
+    pub fn raise(&self, index: u64) {
+        if self.index.fetch_max(index, Ordering::SeqCst) < index {
+            self.raised.notify_waiters();
+        }
+    }
+
+    async fn beyond(&self, known: Option<u64>) {
+        wait_until(&self.raised, || (Some(self.index.load(Ordering::SeqCst)) > known).then_some(())).await;
+    }
+}
+
+/// Leaves out each append that `may_wait`, if another follows before it is `needed`, or within [`DELAY`] of that.
+pub(super) fn merge<P: Platform>(
+    appends: impl Stream<Item = Append> + Unpin + Send,
+    needed: Arc<NeededCommit>,
+    may_wait: impl FnMut(&Append) -> bool + Send,
+) -> impl Stream<Item = Append> + Send {
+    stream::unfold((appends.fuse(), needed, may_wait, None), |(mut appends, needed, mut may_wait, known)| async move {
         let mut append = appends.next().await?;
         if may_wait(&append) {
             let replace = async {
@@ -25,22 +51,57 @@ pub(super) fn merge<P: Platform, A: Send>(
                     }
                 }
             };
-            P::timeout(DELAY, replace).await;
+            let due = async {
+                needed.beyond(known).await;
+                P::sleep(DELAY).await;
+            };
+            P::Rt::select2(replace, due).await;
         }
-        Some((append, (appends, may_wait)))
+        let known = append.commit.map(|id| id.index);
+        Some((append, (appends, needed, may_wait, known)))
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_node_platform::Tokio;
+    use bytes::Bytes;
+    use futures::channel::mpsc;
+    use quorate_node_platform::testing::{Virtual, in_virtual_time};
+    use quorate_node_storage::{LogId, Record, Vote};
 
     use super::*;
 
-    #[tokio::test]
-    async fn notice_is_left_out_before_an_entry_and_sent_if_none_follows() {
-        let appends = stream::iter(["first", "notice", "notice", "second", "notice"]).chain(stream::pending());
-        let sent: Vec<_> = merge::<Tokio, _>(appends, |append| *append == "notice").take(3).collect().await;
-        assert_eq!(sent, ["first", "second", "notice"]);
+    fn notice(index: u64) -> Append {
+        let vote = Vote { term: 1, node: 1, committed: true };
+        Append { vote, prev: None, commit: Some(LogId { term: 1, index }), records: Vec::new() }
+    }
+
+    fn entry_after(index: u64) -> Append {
+        let record = Record { id: LogId { term: 1, index: index + 1 }, payload: Bytes::new() };
+        Append { records: vec![record], ..notice(index) }
+    }
+
+    #[test]
+    fn notice_is_sent_only_if_it_is_the_first_or_needed_and_no_entry_follows() {
+        in_virtual_time(async {
+            let ((sender, appends), needed) = (mpsc::unbounded(), Arc::<NeededCommit>::default());
+            let mut merged = merge::<Virtual>(appends, Arc::clone(&needed), |it| it.records.is_empty()).boxed();
+            // Returns the commit index and the number of records of what is sent within a minute.
+            let mut sent_after = async |appends: Vec<Append>, needed_index| {
+                for append in appends {
+                    sender.unbounded_send(append).unwrap();
+                }
+                needed.raise(needed_index);
+                let sent = Virtual::timeout(Duration::from_mins(1), merged.next()).await??;
+                Some((sent.commit?.index, sent.records.len()))
+            };
+            assert_eq!(sent_after(vec![notice(1)], 0).await, Some((1, 0)));
+            assert_eq!(sent_after(vec![notice(2), notice(3), entry_after(3)], 3).await, Some((3, 1)));
+            assert_eq!(sent_after(vec![notice(4)], 3).await, None);
+            // The leader may apply an entry before openraft has produced its notice.
+            assert_eq!(sent_after(vec![], 5).await, Some((4, 0)));
+            assert_eq!(sent_after(vec![notice(5)], 5).await, Some((5, 0)));
+            assert_eq!(sent_after(vec![notice(6)], 5).await, None);
+        });
     }
 }

@@ -11,7 +11,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use quorate_node_platform::Platform;
 use quorate_node_storage::{LogStore, RECORD_BYTES};
 
-use super::{RaftOf, Tuning, View};
+use super::{RaftOf, State, Tuning, View};
 
 /// The interval between two checks of how much was written and whether there is a new snapshot.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -48,6 +48,7 @@ impl Tuning {
 /// with consensus.
 pub async fn keep_bounds<P: Platform>(
     raft: RaftOf<P>,
+    state: Arc<State>,
     log: Arc<dyn LogStore>,
     written: Arc<AtomicU64>,
     tuning: Tuning,
@@ -83,6 +84,7 @@ pub async fn keep_bounds<P: Platform>(
         }
         if written - requested_at >= tuning.snapshot_bytes {
             requested_at = written;
+            state.snapshot_schedule.demand();
             if raft.trigger().snapshot().await.is_err() {
                 return;
             }

@@ -3,6 +3,7 @@
 use std::io;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -40,6 +41,7 @@ struct Snapshots<P> {
     store: Arc<dyn SnapshotStore>,
     /// The log position that the stored snapshot covers.
     kept: Arc<tokio::sync::Mutex<Option<LogId>>>,
+    kept_bytes: Arc<AtomicU64>,
     piece_bytes: usize,
     times: Histogram,
     platform: PhantomData<P>,
@@ -60,7 +62,14 @@ impl<P: Platform> Machine<P> {
             clock,
             last: None,
             membership: StoredMembership::default(),
-            snapshots: Snapshots { store, kept: Arc::default(), piece_bytes, times, platform: PhantomData },
+            snapshots: Snapshots {
+                store,
+                kept: Arc::default(),
+                kept_bytes: Arc::default(),
+                piece_bytes,
+                times,
+                platform: PhantomData,
+            },
         };
         if let Some(image) = last {
             machine.install(&image).await?;
@@ -99,6 +108,7 @@ impl<P: Platform> Machine<P> {
 
     fn apply_proposal(&self, at: LogId, proposal: &Proposal) -> io::Result<Applied> {
         let batch = &proposal.0;
+        self.state.snapshot_schedule.note_entry(batch.len());
         if batch.len() > SHORT_ENTRY_BYTES {
             long_work(|| self.apply_batch(at, batch))
         } else {
@@ -134,6 +144,7 @@ impl<P: Platform> Snapshots<P> {
         if *kept < last {
             image::when_space::<P, _>(|| Arc::clone(image).keep()).await?;
             *kept = last;
+            self.kept_bytes.store(image.length(), Ordering::Relaxed);
         }
         Ok(())
     }
@@ -176,6 +187,9 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
                     Applied::default()
                 }
             };
+            if !matches!(entry.payload, EntryPayload::Normal(_)) {
+                self.state.needed_commit.raise(entry.log_id.index());
+            }
             self.last = Some(entry.log_id);
             #[cfg(feature = "testing")]
             self.show(&crate::probe::Step::Applied {
@@ -188,6 +202,15 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
             }
         }
         Ok(())
+    }
+
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder<P>> {
+        let stored_bytes = self.snapshots.kept_bytes.load(Ordering::Relaxed);
+        if force || self.state.snapshot_schedule.begins(stored_bytes) {
+            Some(self.get_snapshot_builder().await)
+        } else {
+            None
+        }
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder<P> {

@@ -22,6 +22,7 @@ mod network;
 mod pauses;
 mod raft_requests;
 mod receiver;
+mod snapshot_schedule;
 mod state;
 mod stored;
 mod ticks;
@@ -84,7 +85,7 @@ pub struct Tuning {
     pub election_min: Duration,
     /// Also the length of the leader's lease.
     pub election_max: Duration,
-    /// Log entries between snapshots.
+    /// Log entries between snapshots, unless they are small next to the state; see `snapshot_schedule`.
     pub snapshot_every: u64,
     /// Bytes of log between snapshots. The first limit that is reached counts, because entries can be large.
     pub snapshot_bytes: u64,
@@ -128,6 +129,8 @@ impl Tuning {
         Config {
             cluster_name: "quorate".to_owned(),
             heartbeat_interval: millis(self.heartbeat),
+            // An append that a follower has just answered proves as much as a heartbeat.
+            heartbeat_min_interval: Some(millis(self.heartbeat) / 2),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: election_max,
             enable_pre_vote: Some(true),
@@ -209,7 +212,8 @@ impl<P: Platform> Consensus<P> {
         let raft = Raft::new(link.me(), config, network, log, machine)
             .await
             .map_err(|fatal| io::Error::other(fatal.to_string()))?;
-        P::spawn(keep_bounds(raft.clone(), Arc::clone(&disk.log), volume, tuning.for_disk(disk.volume.size())));
+        let bounds = tuning.for_disk(disk.volume.size());
+        P::spawn(keep_bounds(raft.clone(), Arc::clone(&state), Arc::clone(&disk.log), volume, bounds));
         let receiver = Arc::new(Receiver::new(Arc::clone(&disk.snapshots), Arc::clone(&disk.volume), reserve));
         // Longer than a healthy leader is ever silent, and well below two election timeouts.
         let silence_max = tuning.election_max * 3 / 2;
@@ -370,6 +374,8 @@ impl<P: Platform> Consensus<P> {
         }
         let began = self.confirmations.next_number();
         let at = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.map_err(|_| self.not_leader())?;
+        // A follower that has asked may wait until it has applied as much.
+        self.state.needed_commit.raise(at.index());
         #[cfg(feature = "testing")]
         if crate::bugs::active(crate::bugs::Bug::ReadConfirmedByOldAnswers) {
             return Ok(at.index());
@@ -482,6 +488,7 @@ impl<P: Platform> Consensus<P> {
         if let Some(upto) = upto {
             let _ = self.raft.trigger().purge_log(upto).await;
         }
+        self.state.snapshot_schedule.demand();
         let _ = self.raft.trigger().snapshot().await;
     }
 

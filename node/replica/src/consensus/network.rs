@@ -238,7 +238,8 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
             let is_urgent = std::mem::replace(&mut was_awaited, state.is_awaited()) || was_awaited;
             is_log && append.records.is_empty() && !is_urgent
         };
-        let appends = commit_notices::merge::<P, _>(appends.map(|request| to_append(&request)), may_wait).boxed();
+        let needed = Arc::clone(&self.network.state.needed_commit);
+        let appends = commit_notices::merge::<P>(appends.map(|request| to_append(&request)), needed, may_wait).boxed();
         let (connection, limit) = (&*self, option.hard_ttl());
         let answers = append_pipeline::send_all(appends, move |append, ahead| connection.append(append, ahead, limit));
         let results = answers.map_ok(|(append, answer)| {

@@ -15,6 +15,9 @@ use quorate_node_platform::{long_work, wait_until};
 use quorate_node_storage::LogId;
 use tokio::sync::Notify;
 
+use super::commit_notices::NeededCommit;
+use super::snapshot_schedule::SnapshotSchedule;
+
 pub const APPLY_SECONDS: StepMetric =
     StepMetric { name: "quorate_raft_apply_seconds", help: "Time to apply a log entry." };
 
@@ -35,6 +38,12 @@ pub struct Changes {
     pub called_waiters: Vec<ReservationId>,
     /// Counters whose leases must be returned.
     pub recalled_leases: Vec<CounterId>,
+}
+
+impl Changes {
+    fn is_empty(&self) -> bool {
+        self.locks.is_empty() && self.called_waiters.is_empty() && self.recalled_leases.is_empty()
+    }
 }
 
 /// Learns what the applied state changes for this node.
@@ -66,6 +75,8 @@ pub struct State {
     next_awaited: AtomicU64,
     /// The cluster time at which the next reservation expires, rounded up to [`EXPIRY_STEP_NS`].
     next_expiry: AtomicU64,
+    pub(super) needed_commit: Arc<NeededCommit>,
+    pub(super) snapshot_schedule: SnapshotSchedule,
     /// How long it took to apply each batch, and to make each snapshot.
     pub apply_times: Histogram,
     pub snapshot_times: Histogram,
@@ -93,6 +104,8 @@ impl State {
             older_leases_end,
             next_awaited: AtomicU64::new(u64::MAX),
             next_expiry: AtomicU64::new(u64::MAX),
+            needed_commit: Arc::default(),
+            snapshot_schedule: SnapshotSchedule::default(),
             apply_times: APPLY_SECONDS.histogram(),
             snapshot_times: SNAPSHOT_SECONDS.histogram(),
         }
@@ -218,6 +231,7 @@ impl State {
         let expiry =
             machine.next_expiry().and_then(|at| at.0.max(machine.now().0 + 1).checked_next_multiple_of(EXPIRY_STEP_NS));
         self.next_expiry.store(expiry.unwrap_or(u64::MAX), Ordering::Relaxed);
+        let (changed_by, has_only_decided) = (*self.changed_by.lock(), machine.has_only_decided());
         let changes = Changes {
             locks: machine.take_lock_events(),
             called_waiters: machine.take_called_waiters(),
@@ -229,6 +243,7 @@ impl State {
         let (rules, level, now) = (machine.rules(), machine.feature_level(), machine.now().0);
         let leaving = machine.members().leaving().len();
         drop(machine);
+        let is_plain = has_only_decided && changes.is_empty();
         if let Some(observer) = self.observer.get() {
             observer.changed(changes);
         }
@@ -245,6 +260,9 @@ impl State {
         }
         let has_new_level = self.feature_level.swap(level, Ordering::Relaxed) != level;
         let others_leave = self.leaving.swap(leaving, Ordering::Relaxed) != leaving;
+        if let Some(at) = changed_by.filter(|_| has_new_rules || !is_plain) {
+            self.needed_commit.raise(at.index);
+        }
         if has_new_rules || has_new_level || others_leave {
             self.changed.notify_waiters();
         }
