@@ -140,14 +140,14 @@ chaos-operator: ## On the running test cluster, stop the operator before and aft
 
 bench: ## Measure the performance in about an hour; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
 	@for program in wrk:wrk $(if $(filter locks operator restart,$(or $(ONLY),locks)),etcd:etcd-server) \
-	$(if $(filter peers features times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
+	$(if $(filter peers features ordinary writes times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done
 	$(if $(filter peers library times redis,$(or $(ONLY),peers)),@tests/bench/peers.sh)
 	$(if $(filter operator restart,$(or $(ONLY),operator)),@test -x $(TARGET)/tools/bin/kube-apiserver || tests/tools.sh kubernetes)
 	$(if $(filter bindings models,$(or $(ONLY),bindings)),@tests/tools.sh doors)
-	$(if $(filter previous,$(or $(ONLY),previous)),@CARGO="$(CARGO)" PREVIOUS=$(BENCH_PREVIOUS) tests/previous-release.sh --optimized >/dev/null)
+	$(if $(filter previous ordinary writes growth,$(or $(ONLY),previous)),@CARGO="$(CARGO)" PREVIOUS=$(BENCH_PREVIOUS) tests/previous-release.sh --optimized >/dev/null)
 	@echo "== building the program and the benchmark, optimised"
 	$(CARGO) build --locked --release --package quorate-node
 	$(if $(filter operator restart,$(or $(ONLY),operator)),$(CARGO) build --locked --release --package quorate-operator)

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use quorate_harness::cluster::{Cluster, Node};
 
-use crate::latency::envoy_load::{self, Pace};
-use crate::latency::highest_rate;
+use crate::latency::arrivals::Pace;
+use crate::latency::{envoy_load, highest_rate};
 use crate::memory::{self, StateSize};
 use crate::process::{Process, total_cpu};
 use crate::report::{Figure, format_count, percentile};

@@ -85,7 +85,7 @@ impl Failover {
     }
 }
 
-fn longest_gap_ms(history: &LoadHistory) -> f64 {
+pub fn longest_gap_ms(history: &LoadHistory) -> f64 {
     let mut ends: Vec<_> =
         history.records.iter().filter(|record| record.is_decided()).map(|record| record.ended).collect();
     ends.sort_unstable();

@@ -52,6 +52,7 @@ mod memory;
 mod models;
 mod neighbours;
 mod operator;
+mod ordinary;
 mod overrides;
 mod paced;
 mod page;
@@ -108,6 +109,12 @@ pub enum Part {
     Peers,
     /// Throughput with and without accounts, failover and memory next to the previous release, which must be built.
     Previous,
+    /// CPU time, latency and memory at 100 and 1,000 decisions a second, next to the previous release, the floor and Redis.
+    Ordinary,
+    /// Disk writes at these rates, on ext4 with a journal; needs root.
+    Writes,
+    /// Memory after many lone log entries, next to the previous release.
+    Growth,
     /// Throughput of batches, leases, denials and reads.
     Decisions,
     /// Checks through the Rust library, next to throttlecrab-server, which must be installed.
@@ -118,6 +125,8 @@ pub enum Part {
     Times,
     /// Latency with a delay between the nodes.
     Zones,
+    /// Latency between three regions, and exactness while their leader is frozen.
+    Regions,
     /// Cores and memory at fixed rates, and the highest rate within Envoy's timeout on slow disks across zones.
     Cost,
     /// CPU time without requests.
@@ -168,6 +177,10 @@ impl Part {
         match self {
             Self::Peers => peers::measure(options).await,
             Self::Previous => previous::measure(options, sizes.state, sizes.accounts).await,
+            Self::Ordinary => ordinary::measure(options).await,
+            Self::Writes => ordinary::writes::measure(options).await,
+            Self::Growth => ordinary::growth::measure().await,
+            Self::Regions => latency::regions::measure(options).await,
             Self::Decisions => decisions::measure(options).await,
             Self::Library => library::measure(options).await,
             Self::Features => features::measure(options).await,

@@ -15,7 +15,7 @@ pub fn section(part: Part, options: Options, figures: &[Figure]) -> Result<Strin
     let (name, Options { runs, seconds }) = (part.name(), options);
     let table = render(&template(part), figures).map_err(|why| format!("tests/bench/tables/{name}.md: {why}"))?;
     let length = match part {
-        Part::Operator | Part::Reports => String::new(),
+        Part::Growth | Part::Operator | Part::Reports => String::new(),
         Part::Apply | Part::Failures | Part::Memory => format!(" RUNS={runs}"),
         _ => format!(" RUNS={runs} SECONDS={seconds}"),
     };

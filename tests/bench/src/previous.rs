@@ -1,10 +1,11 @@
-//! Measures this build next to the previous release, in the same rounds: throughput with and without accounts, memory and
-//! failover.
+//! Measures this build next to the previous release, in the same rounds: throughput with and without accounts, memory,
+//! failover and a restart.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
-use quorate_harness::cluster::{Cluster, ClusterBuilder};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, poll_every};
 
 use crate::accounts::{self, AccountSizes};
 use crate::memory::{self, StateSize};
@@ -30,10 +31,11 @@ pub async fn measure(options: Options, size: StateSize, account_sizes: AccountSi
     let mut figures = with_accounts(options, account_sizes.accounts, &program).await?;
     figures.extend(under_load(options, size, &program).await?);
     figures.extend(failover(options, &program).await?);
+    figures.extend(restart(options, size, &program).await?);
     Ok(figures)
 }
 
-fn program() -> Result<PathBuf, String> {
+pub fn program() -> Result<PathBuf, String> {
     let remedy = "`make bench ONLY=previous` builds the release and sets the variable";
     let program = std::env::var_os("PREVIOUS_RATELIMITER_BIN");
     let program = PathBuf::from(program.ok_or_else(|| format!("PREVIOUS_RATELIMITER_BIN is not set; {remedy}"))?);
@@ -71,6 +73,29 @@ async fn under_load(options: Options, size: StateSize, program: &Path) -> Result
 async fn memory_after_load(cluster: &Cluster, _run: u32) -> Result<f64, String> {
     memory::check_few_clients(cluster).await?;
     Ok(Figure::mebibytes("", &memory::settled_memory(cluster).await?).median())
+}
+
+async fn restart(options: Options, size: StateSize, program: &Path) -> Result<[Figure; 3], String> {
+    let this = servers::cluster().await?;
+    let previous = servers::start(ClusterBuilder::new(3).with_lock_of(&this).program(program)).await?;
+    for cluster in [&this, &previous] {
+        memory::fill(cluster, size.steps()[0]).await?;
+    }
+    in_turns(options, [(SIDES[0], &this), (SIDES[1], &previous)], "restart", "ms", restart_follower).await
+}
+
+/// The milliseconds from the start of a killed follower until it is ready.
+async fn restart_follower(cluster: &Cluster, _run: u32) -> Result<f64, String> {
+    let follower = cluster.node((cluster.leader().await + 1) % cluster.nodes().len());
+    follower.kill();
+    let began = Instant::now();
+    follower.start();
+    poll_every(Duration::from_millis(5), TIMEOUT, "the follower is ready", async || {
+        let response = follower.client().get("/ready").await.map_err(|error| error.to_string())?;
+        if response.status == 200 { Ok(()) } else { Err(response.text()) }
+    })
+    .await;
+    Ok(began.elapsed().as_secs_f64() * 1000.0)
 }
 
 async fn failover(options: Options, program: &Path) -> Result<[Figure; 3], String> {

@@ -28,6 +28,7 @@ pub mod cluster;
 pub mod customers;
 pub mod deadline;
 pub mod dns;
+pub mod file_system;
 pub mod files;
 pub mod gateways;
 pub mod grpc;

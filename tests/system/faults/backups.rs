@@ -7,7 +7,7 @@ use quorate_harness::backups::{Invocation, charge, charge_thousands, paid_cluste
 use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT, eventually};
 use quorate_harness::s3::S3Server;
 
-use crate::file_system::TestFileSystem;
+use quorate_harness::file_system::TestFileSystem;
 
 async fn start_empty(node: &Node) {
     node.set("BOOTSTRAP_EXPECT", "0");

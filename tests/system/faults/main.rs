@@ -8,7 +8,6 @@ mod clocks;
 mod connections;
 mod counters;
 mod dates;
-mod file_system;
 mod host_names;
 mod partitions;
 mod slow_links;

@@ -12,7 +12,7 @@ use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventuall
 use quorate_harness::files::copy_folder;
 use quorate_node_storage::{Change, FileLog, LogId, LogStore as _, Record, Vote};
 
-use crate::file_system::TestFileSystem;
+use quorate_harness::file_system::TestFileSystem;
 
 fn record(index: u64) -> Record {
     Record { id: LogId { term: 1, index }, payload: Bytes::from(vec![b'p'; 1000]) }

@@ -37,6 +37,11 @@ struct Arguments {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> ExitCode {
     let Arguments { runs, seconds, only, sizes } = Arguments::parse();
+    // The allocator has turned them off, and the servers that a node is compared with would inherit that.
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(false) {
+        eprintln!("bench: cannot allow huge pages: {error}");
+        return ExitCode::FAILURE;
+    }
     quorate_harness::client::disable_response_checks();
     let has_default_sizes = sizes == Arguments::parse_from(["bench"]).sizes;
     let mut failed = vec![];

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 
-use super::envoy_load::{self, Pace};
+use super::arrivals::Pace;
+use super::envoy_load;
 use super::relay::Relay;
 use super::{ENVOY_TIMEOUT, FLUSH_DELAY, LINK_DELAY};
 use crate::report::{Figure, format_count, format_value, percentile};

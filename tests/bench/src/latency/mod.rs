@@ -1,7 +1,9 @@
 //! Measures the latency of Envoy's rate limit service: next to envoyproxy/ratelimit, with slow disks, and with slow links.
 
+pub mod arrivals;
 pub mod envoy_load;
 pub mod highest_rate;
+pub mod regions;
 mod relay;
 mod timer;
 
@@ -10,7 +12,7 @@ use std::time::Duration;
 
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node};
 
-use self::envoy_load::Pace;
+use self::arrivals::Pace;
 use self::relay::Relay;
 use crate::peers::servers::Peer;
 use crate::report::{Figure, combine, format_count, format_value, percentile};
@@ -80,7 +82,7 @@ pub async fn with_slow_links(options: Options) -> Result<Vec<Figure>, String> {
 
 fn row_name(service: &str, pace: Pace) -> String {
     match pace {
-        Pace::Fixed(rate) => format!("{service}, {}/s", format_count(rate)),
+        Pace::Fixed(rate) | Pace::Random(rate) => format!("{service}, {}/s", format_count(rate)),
         Pace::OneClient => format!("{service}, one client"),
     }
 }

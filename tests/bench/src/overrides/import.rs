@@ -41,7 +41,7 @@ struct Run {
 impl Run {
     /// `before` is how long the load runs before the import.
     async fn measure(clients: u32, before: Duration) -> Result<Self, String> {
-        let cluster = setup::cluster(ClusterBuilder::new(3).exclusive(), HUGE_LIMIT).await?;
+        let cluster = setup::cluster(ClusterBuilder::new(3).exclusive(), setup::Window::Calendar, HUGE_LIMIT).await?;
         // Creating them during the import would take processor time from the load.
         let batches = setup::batches(0..clients);
         let [same, other] =

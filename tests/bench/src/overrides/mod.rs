@@ -9,6 +9,7 @@ use std::time::Instant;
 use hyper::Method;
 use quorate_harness::cluster::{Cluster, ClusterBuilder};
 
+use self::setup::Window;
 use crate::Options;
 use crate::memory::settled_memory;
 use crate::report::{Figure, format_count, median};
@@ -33,23 +34,25 @@ pub struct OverrideSizes {
 }
 
 pub async fn measure(options: Options, sizes: OverrideSizes) -> Result<Vec<Figure>, String> {
-    let mut figures = with_few_clients(options).await?;
+    let names = ["batches with 1,000 overrides", "batches of 1,000 clients without"];
+    let mut figures = with_few_clients(options, Window::Calendar, names).await?;
+    let names = ["fixed windows with 1,000 overrides", "fixed windows without"];
+    figures.extend(with_few_clients(options, Window::Fixed, names).await?);
     figures.extend(with_many_clients(options, sizes.overrides).await?);
     figures.extend(import::measure(options, sizes.overrides).await?);
     Ok(figures)
 }
 
-async fn with_few_clients(options: Options) -> Result<Vec<Figure>, String> {
-    let [with, without] = clusters(FEW_CLIENTS).await?;
+async fn with_few_clients(options: Options, window: Window, names: [&'static str; 2]) -> Result<Vec<Figure>, String> {
+    let [with, without] = clusters(FEW_CLIENTS, window).await?;
     setup::import(&with, setup::batches(0..FEW_CLIENTS)).await?;
     setup::wait_for_overrides(&with, FEW_CLIENTS).await;
-    let rows =
-        [(Row { keys: FEW_CLIENTS, ..BATCHES }, ["batches with 1,000 overrides", "batches of 1,000 clients without"])];
+    let rows = [(Row { keys: FEW_CLIENTS, ..BATCHES }, names)];
     throughput::compare(options, [&with, &without].map(Target::plain), &rows).await
 }
 
 async fn with_many_clients(options: Options, clients: u32) -> Result<Vec<Figure>, String> {
-    let [with, without] = clusters(clients).await?;
+    let [with, without] = clusters(clients, Window::Calendar).await?;
     let memory = memory(&with, clients).await?;
     // HTTP takes most of the time of single requests. Batches show the cost of matching.
     let rows = [
@@ -70,11 +73,11 @@ async fn with_many_clients(options: Options, clients: u32) -> Result<Vec<Figure>
 }
 
 /// A cluster that is to get an override for each client, and one that admits them without. Their limits are of one kind.
-async fn clusters(clients: u32) -> Result<[Cluster; 2], String> {
+async fn clusters(clients: u32, window: Window) -> Result<[Cluster; 2], String> {
     println!("overrides: {} in one cluster, none in another", format_count(clients));
     // With a limit of 0, a decision that misses its override is a denial, and fails the row.
-    let with = setup::cluster(ClusterBuilder::new(3).exclusive(), 0).await?;
-    let without = setup::cluster(ClusterBuilder::new(3).with_lock_of(&with), HUGE_LIMIT).await?;
+    let with = setup::cluster(ClusterBuilder::new(3).exclusive(), window, 0).await?;
+    let without = setup::cluster(ClusterBuilder::new(3).with_lock_of(&with), window, HUGE_LIMIT).await?;
     Ok([with, without])
 }
 

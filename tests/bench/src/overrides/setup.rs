@@ -16,6 +16,15 @@ pub const OTHER_PREFIX: &str = "other-";
 /// The most entries that a node applies as one command.
 const BATCH: u32 = 1000;
 
+/// The kinds of the policy `plans`.
+#[derive(Clone, Copy)]
+pub enum Window {
+    /// A `CalendarWindow` for a prefix of client ids.
+    Calendar,
+    /// A `FixedWindow` for all clients.
+    Fixed,
+}
+
 pub fn path(client: u32) -> String {
     format!("/v1/overrides/bench/{PREFIX}{client}")
 }
@@ -45,11 +54,11 @@ pub fn batches(clients: Range<u32>) -> Vec<Bytes> {
 }
 
 /// Starts a cluster with the policy `plans`, which has this limit, and another policy that admits everything.
-pub async fn cluster(builder: ClusterBuilder, limit: u64) -> Result<Cluster, String> {
+pub async fn cluster(builder: ClusterBuilder, window: Window, limit: u64) -> Result<Cluster, String> {
     let cluster = builder.start().await;
     wait_for_metric(&cluster, "quorate_date_known", 1).await;
     for (name, prefix, limit) in [("plans", PREFIX, limit), ("other", OTHER_PREFIX, HUGE_LIMIT)] {
-        let policy = json!({
+        let mut policy = json!({
             "apiVersion": "quorate.dev/v1alpha1",
             "kind": "QuotaPolicy",
             "metadata": {"name": name, "namespace": "bench"},
@@ -58,6 +67,10 @@ pub async fn cluster(builder: ClusterBuilder, limit: u64) -> Result<Cluster, Str
                 "limits": [{"name": "monthly", "algorithm": "CalendarWindow", "limit": limit, "period": "Month"}],
             },
         });
+        if matches!(window, Window::Fixed) && prefix == PREFIX {
+            let limit = json!({"name": "monthly", "algorithm": "FixedWindow", "limit": limit, "window": "720h"});
+            policy["spec"] = json!({"limits": [limit]});
+        }
         cluster.node(0).admin_client().put_policy(&policy).await?;
     }
     Ok(cluster)

@@ -13,7 +13,7 @@ use crate::servers::{ReferenceServer, cluster};
 use crate::throughput::{self, Target};
 
 mod admissions;
-mod redis;
+pub mod redis;
 mod redis_benchmark;
 pub mod redis_protocol;
 pub mod servers;
@@ -33,7 +33,7 @@ const RATIOS: [(&str, &str); 6] = [
 pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
     let cluster = cluster().await?;
     let bare = ReferenceServer::start("bare_server", &[BODY_BYTES])?;
-    let floor = start_floor(cluster.dir())?;
+    let floor = start_floor([cluster.dir(); 3])?;
     let throttlecrab = Peer::Throttlecrab.start(cluster.dir()).await?;
     let redis = Peer::Redis.start(cluster.dir()).await?;
     let ratelimit = Peer::Ratelimit(redis.address).start(cluster.dir()).await?;
@@ -66,9 +66,9 @@ pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
     Ok(figures)
 }
 
-/// The leader, and its two followers.
-fn start_floor(dir: &Path) -> Result<[ReferenceServer; 3], String> {
-    let [own, first, second] = [0, 1, 2].map(|index| dir.join(format!("floor-{index}")).display().to_string());
+/// The leader, and its two followers, each with its log in one of the directories.
+pub fn start_floor(dirs: [&Path; 3]) -> Result<[ReferenceServer; 3], String> {
+    let [own, first, second] = [0, 1, 2].map(|index| dirs[index].join(format!("floor-{index}")).display().to_string());
     let (first, second) = (ReferenceServer::start("floor", &[&first])?, ReferenceServer::start("floor", &[&second])?);
     let leader = ReferenceServer::start("floor", &[&own, &first.address.to_string(), &second.address.to_string()])?;
     Ok([leader, first, second])

@@ -28,7 +28,7 @@ pub fn load_script(target: SocketAddr) -> Result<String, String> {
     redis_cli(target, &["SCRIPT", "LOAD", SCRIPT])
 }
 
-fn redis_cli(target: SocketAddr, command: &[&str]) -> Result<String, String> {
+pub fn redis_cli(target: SocketAddr, command: &[&str]) -> Result<String, String> {
     let output = Command::new("redis-cli").args(["-p", &target.port().to_string()]).args(command).output();
     let output = output.map_err(|error| format!("redis-cli: {error}; install redis-tools"))?;
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())

@@ -20,9 +20,18 @@ impl TestFileSystem {
     pub fn ext4(at: &Path, image: &Path, mebibytes: u64) -> Self {
         fs::create_dir_all(at).unwrap();
         File::create(image).unwrap().set_len(mebibytes << 20).unwrap();
-        run(Command::new("mkfs.ext4").arg("-q").arg(image));
+        // Otherwise the kernel would write these tables later, in the background.
+        run(Command::new("mkfs.ext4").args(["-q", "-E", "lazy_itable_init=0"]).arg(image));
         run(Command::new("mount").args(["-o", "loop"]).arg(image).arg(at));
         Self(at.to_owned())
+    }
+
+    /// The bytes that were written to its loop device, including the journal.
+    pub fn written_bytes(&self) -> u64 {
+        let device = rustix::fs::stat(&self.0).unwrap().st_dev;
+        let path = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
+        // The seventh field counts the written sectors.
+        512 * fs::read_to_string(path).unwrap().split_whitespace().nth(6).unwrap().parse::<u64>().unwrap()
     }
 
     fn filler(&self) -> PathBuf {
