@@ -4,27 +4,24 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use prometheus::Histogram;
-use quorate_node_platform::step_times::StepMetric;
 
 use super::chunk_writer::{ChunkWriter, Piece};
 use super::disk_space::{free, is_full, size};
 use super::error::OpenError;
 use super::flushed_mark::FlushedMark;
+use super::flushes::Flushes;
 use super::log_codec::{Owner, chunk_path};
 use super::log_content::LogContent;
 use super::log_queue::{Group, LogQueue};
 use super::log_tail::read_log;
 use super::{Change, FlushDone, LogState, LogStore, Record, chunk_deletion};
-
-pub const FLUSH_SECONDS: StepMetric =
-    StepMetric { name: "quorate_storage_flush_seconds", help: "Time to flush the log to the disk (fsync)." };
 
 /// The size at which a chunk file is closed, in bytes. A chunk is deleted only when all of it was purged, so chunks are
 /// smaller on a small disk: a 32nd of its size, but at least 1 MiB.
@@ -48,9 +45,7 @@ struct Shared {
     /// The first wakes the writer, and the second a change that waits for it.
     requested: Condvar,
     flushed: Condvar,
-    /// Whether the disk is full and writes wait.
-    is_full: AtomicBool,
-    times: Histogram,
+    flushes: Flushes,
 }
 
 struct Inner {
@@ -86,12 +81,10 @@ impl FileLog {
                 inner: Mutex::new(inner),
                 requested: Condvar::new(),
                 flushed: Condvar::new(),
-                is_full: AtomicBool::new(false),
-                times: FLUSH_SECONDS.histogram(),
+                flushes: Flushes::new(mark),
             });
             let of_writer = Arc::clone(&shared);
-            let writer =
-                std::thread::Builder::new().name("log-writer".to_owned()).spawn(move || of_writer.run(&mark))?;
+            let writer = std::thread::Builder::new().name("log-writer".to_owned()).spawn(move || of_writer.run())?;
             let log = Self { shared, writer: Some(writer) };
             // Make the first record of a new log durable: the identity must not become durable before it.
             log.flush_and_wait().map(|()| log)
@@ -130,7 +123,7 @@ fn copy(error: &io::Error) -> io::Error {
 
 impl Shared {
     /// The writer's thread. Closing the log flushes it once more, so that the mark covers all of it.
-    fn run(&self, mark: &FlushedMark) {
+    fn run(&self) {
         let (mut files, mut is_last) = (ChunkWriter::new(&self.folder), false);
         while !is_last {
             let mut inner = self.inner.lock();
@@ -138,7 +131,7 @@ impl Shared {
             is_last = inner.is_closed;
             let (group, earlier) = (inner.queue.take_group(), inner.check());
             drop(inner);
-            let result = earlier.and_then(|()| self.save(&group, &mut files, mark));
+            let result = earlier.and_then(|()| self.save(&group, &mut files));
             for done in group.waiting {
                 done(result.as_ref().copied().map_err(copy));
             }
@@ -153,21 +146,13 @@ impl Shared {
         }
     }
 
-    fn save(&self, group: &Group, files: &mut ChunkWriter, mark: &FlushedMark) -> io::Result<()> {
+    fn save(&self, group: &Group, files: &mut ChunkWriter) -> io::Result<()> {
         let began = Instant::now();
         for piece in &group.pieces {
             let written = self.write_when_space(piece, files);
             written.map_err(|error| self.fail(&chunk_path(&self.folder, piece.chunk), &error))?;
         }
-        if let Err(error) = mark.write(group.end) {
-            tracing::debug!(%error, "cannot record how far the log is flushed");
-        }
-        if self.is_full.swap(false, Ordering::Relaxed) {
-            tracing::info!("the disk has space again; the waiting writes are saved");
-        }
-        if !group.pieces.is_empty() {
-            self.times.observe(began.elapsed().as_secs_f64());
-        }
+        self.flushes.note(group.end, (!group.pieces.is_empty()).then(|| began.elapsed()));
         self.inner.lock().queue.note_flushed(group.end);
         self.flushed.notify_all();
         Ok(())
@@ -184,7 +169,7 @@ impl Shared {
 
     /// Fails when the log is closed in the meantime.
     fn wait_for_space(&self, bytes: u64, full: &io::Error) -> io::Result<()> {
-        if !self.is_full.swap(true, Ordering::Relaxed) {
+        if !self.flushes.is_full.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 folder = %self.folder.display(),
                 "the disk is full ({full}): writes wait and are not acknowledged. Free disk space, or enlarge the \
@@ -269,11 +254,11 @@ impl LogStore for FileLog {
     }
 
     fn flush_times(&self) -> Option<&Histogram> {
-        Some(&self.shared.times)
+        Some(&self.shared.flushes.times)
     }
 
     fn waits_for_space(&self) -> bool {
-        self.shared.is_full.load(Ordering::Relaxed)
+        self.shared.flushes.is_full.load(Ordering::Relaxed)
     }
 }
 

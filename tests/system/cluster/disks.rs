@@ -206,17 +206,15 @@ async fn log_is_damaged_in_the_middle_the_node_refuses_to_start() {
     assert_eq!(admitted(&all(&cluster), 30).await, 30);
     let node = cluster.node(0);
     node.kill();
-    let log = std::fs::read_dir(node.data_dir().join("log")).unwrap();
-    let largest = log.map(|entry| entry.unwrap()).max_by_key(|entry| entry.metadata().unwrap().len()).unwrap().path();
-    let mut bytes = std::fs::read(&largest).unwrap();
+    let (file, mut bytes) = node.last_log_file();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x40;
-    std::fs::write(&largest, &bytes).unwrap();
+    std::fs::write(&file, &bytes).unwrap();
     node.start();
     startup_error(node).await;
     let log = node.log();
-    assert!(log.contains(&largest.display().to_string()) && log.contains("damaged"), "{log}");
-    assert_eq!(std::fs::read(&largest).unwrap(), bytes, "the damaged file must be kept for a repair");
+    assert!(log.contains(&file.display().to_string()) && log.contains("damaged"), "{log}");
+    assert_eq!(std::fs::read(&file).unwrap(), bytes, "the damaged file must be kept for a repair");
     assert_eq!(cluster.node(1).client().increment("a").await, Outcome::Admitted);
     assert_eq!(cluster.node(2).client().check("a").await.unwrap().remaining_quota, Some(69));
 }
@@ -227,9 +225,7 @@ async fn log_is_torn_at_its_end_the_node_starts_and_catches_up() {
     assert_eq!(admitted(&all(&cluster), 30).await, 30);
     let node = cluster.node(0);
     node.kill();
-    let log = std::fs::read_dir(node.data_dir().join("log")).unwrap();
-    let last = log.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some()).max().unwrap();
-    let bytes = std::fs::read(&last).unwrap();
+    let (last, bytes) = node.last_log_file();
     // The state after a crash: half of a record that was never acknowledged.
     std::fs::write(&last, [&bytes[..], &[0, 0, 0, 7, 1, 2]].concat()).unwrap();
     node.start();

@@ -176,10 +176,7 @@ async fn requests_that_wait_for_a_rate_limit_are_served_in_their_order_at_a_cons
         })
         .await;
     }
-    let log_bytes = || -> u64 {
-        let files = std::fs::read_dir(node.data_dir().join("log")).unwrap();
-        files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
-    };
+    let log_bytes = || node.last_log_file().1.len() as u64;
     let before = log_bytes();
     node.admin_client().put_policy(&bucket(200)).await.unwrap();
     let served = waiters.join_all().await;

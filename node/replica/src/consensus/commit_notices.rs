@@ -1,5 +1,5 @@
 //! After each commit, openraft notifies every follower in an append without entries. The next entry or heartbeat carries the
-//! same news. So a notice is sent only if somebody on a follower may wait for it, which plain decisions never do.
+//! same news. So the notice is left out after a small entry of plain decisions, which nobody on a follower waits for.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

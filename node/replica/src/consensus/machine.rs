@@ -26,6 +26,9 @@ use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredM
 pub const FEATURE_LEVEL: u32 = quorate_limits::feature_level::LATEST;
 /// An entry up to this size is applied within milliseconds.
 const SHORT_ENTRY_BYTES: usize = 128 << 10;
+/// A larger entry always gets a commit notice, and so does an empty one. A connection needs small round trips to learn that its
+/// link has become slow; see `QUIET_AFTER` in the leader's queue.
+const UNANNOUNCED_BYTES_MAX: usize = 8 << 10;
 
 pub struct Machine<P: Platform> {
     pub(super) state: Arc<State>,
@@ -131,7 +134,10 @@ impl<P: Platform> Machine<P> {
                 machine.feature_level()
             )));
         }
-        self.state.publish(machine);
+        let is_plain = machine.has_only_decided() && !outcomes.is_empty() && batch.len() <= UNANNOUNCED_BYTES_MAX;
+        if self.state.publish(machine) || !is_plain {
+            self.state.needed_commit.raise(at.index);
+        }
         Ok(Applied(outcomes))
     }
 }

@@ -129,8 +129,6 @@ impl Tuning {
         Config {
             cluster_name: "quorate".to_owned(),
             heartbeat_interval: millis(self.heartbeat),
-            // An append that a follower has just answered proves as much as a heartbeat.
-            heartbeat_min_interval: Some(millis(self.heartbeat) / 2),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: election_max,
             enable_pre_vote: Some(true),

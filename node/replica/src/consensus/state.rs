@@ -224,14 +224,13 @@ impl State {
     }
 
     /// Publishes what is read without the machine's lock. Takes the locked machine, so that readers never see an older
-    /// state after a newer one.
-    pub(super) fn publish(&self, mut machine: MutexGuard<'_, StateMachine>) {
+    /// state after a newer one. Returns whether there are new rules or [`Changes`].
+    pub(super) fn publish(&self, mut machine: MutexGuard<'_, StateMachine>) -> bool {
         let next = machine.next_awaited().map_or(u64::MAX, |at| at.0);
         self.next_awaited.store(next, Ordering::Relaxed);
         let expiry =
             machine.next_expiry().and_then(|at| at.0.max(machine.now().0 + 1).checked_next_multiple_of(EXPIRY_STEP_NS));
         self.next_expiry.store(expiry.unwrap_or(u64::MAX), Ordering::Relaxed);
-        let (changed_by, has_only_decided) = (*self.changed_by.lock(), machine.has_only_decided());
         let changes = Changes {
             locks: machine.take_lock_events(),
             called_waiters: machine.take_called_waiters(),
@@ -243,7 +242,7 @@ impl State {
         let (rules, level, now) = (machine.rules(), machine.feature_level(), machine.now().0);
         let leaving = machine.members().leaving().len();
         drop(machine);
-        let is_plain = has_only_decided && changes.is_empty();
+        let has_changes = !changes.is_empty();
         if let Some(observer) = self.observer.get() {
             observer.changed(changes);
         }
@@ -260,11 +259,9 @@ impl State {
         }
         let has_new_level = self.feature_level.swap(level, Ordering::Relaxed) != level;
         let others_leave = self.leaving.swap(leaving, Ordering::Relaxed) != leaving;
-        if let Some(at) = changed_by.filter(|_| has_new_rules || !is_plain) {
-            self.needed_commit.raise(at.index);
-        }
         if has_new_rules || has_new_level || others_leave {
             self.changed.notify_waiters();
         }
+        has_new_rules || has_changes
     }
 }

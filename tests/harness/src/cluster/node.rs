@@ -173,6 +173,17 @@ impl Node {
         self.unset("DISK_RESERVE");
     }
 
+    /// The last file of its Raft log, and its records without the zeros that follow them.
+    pub fn last_log_file(&self) -> (PathBuf, Vec<u8>) {
+        let files =
+            std::fs::read_dir(self.data_dir.join("log")).expect("it has a log").map(|entry| entry.unwrap().path());
+        let last = files.filter(|path| path.extension().is_some()).max().expect("a log has a file");
+        let mut bytes = std::fs::read(&last).expect("the last file stays");
+        // A checksum may end in zeros too, so a few stay.
+        bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1) + 4);
+        (last, bytes)
+    }
+
     /// The id of the process. With a launcher, it is the node's own id from its first response on.
     pub fn pid(&self) -> u32 {
         self.child.lock().as_ref().unwrap_or_else(|| panic!("{} is not running", self.name)).id()

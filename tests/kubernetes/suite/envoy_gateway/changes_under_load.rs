@@ -144,6 +144,19 @@ pub async fn guide_secures_the_cluster_and_fails_no_request(lab: &Lab) {
         namespace.kubectl("wait quotabindings --all --for condition=Enforced --timeout 2m");
         shop.wait_until("api", "work", |response| response.status == 200).await;
     }
+    namespace.kubectl("wait quotabindings --all --for condition=Verified --timeout 2m");
+
+    // Without tokens a Gateway needs no TLS settings, but then an EnvoyProxy may have some.
+    shell.run(r#"kubectl patch ratelimitcluster edge --type merge --patch '{"spec": {"clients": {"tokensSecretName": null}}}'"#);
+    namespace.wait_until_reconciled(TIMEOUT, "edge").await;
+    forget_certificate();
+    let reason = r#"'jsonpath={.status.conditions[?(@.type=="Verified")].reason}=Unverified'"#;
+    shell.run(&format!("kubectl wait quotabinding api --for {reason} --timeout 2m"));
+    let patch = r#"{"spec":{"tls":{"backend":{}}}}"#;
+    kubectl(&format!("--namespace {NAMESPACE} patch gateway public --type merge --patch {patch}"));
+    namespace.kubectl("wait quotabindings --all --for condition=Verified --timeout 2m");
+    shop.wait_until("api", "work", |response| response.status == 200).await;
+
     namespace.kubectl("delete backendtlspolicy edge");
     let texts = ["requests on HTTPRoute api fail", "create a BackendTLSPolicy"];
     crate::bindings::wait_for_problem(namespace, "api", "ClientCertificateNeeded", &texts).await;
