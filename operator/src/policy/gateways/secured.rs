@@ -138,10 +138,12 @@ pub fn unverified_handshake(
     if let (Verdict::Unknown(why), _) | (_, Some(Verdict::Unknown(why))) = (&known.of_nodes, of_gateway) {
         return Some(why.clone());
     }
-    // Envoy Gateway's own configuration can hold an EnvoyProxy too, so reading these objects would not settle it.
-    (!gateway.content.has_backend_tls).then(|| {
+    // Envoy Gateway's own configuration can hold an EnvoyProxy too, so reading these objects would not settle it. An empty
+    // `spec.tls.backend` must not be the advice: it crashes the controller of Envoy Gateway 1.9.1.
+    gateway.content.client_certificate.is_none().then(|| {
         format!(
-            "Gateway {} takes its TLS settings from an EnvoyProxy, which the operator does not read; set its spec.tls.backend",
+            "Gateway {} takes its TLS settings from an EnvoyProxy, which the operator does not read; give it a \
+             client certificate in spec.tls.backend.clientCertificateRef",
             policy_ref(&gateway.name)
         )
     })

@@ -100,7 +100,8 @@ pub async fn guide_secures_the_cluster_and_fails_no_request(lab: &Lab) {
     shop.bind(&with_costs(by_claim("other"))).await;
 
     let load = start(&shop, "api").await;
-    for (number, step) in commands_in::<5>(GUIDE, "## A secured cluster").iter().enumerate() {
+    let steps = commands_in::<5>(GUIDE, "## A secured cluster");
+    for (number, step) in steps.iter().enumerate() {
         shell.run(step);
         namespace.kubectl("wait quotabindings --all --for condition=Enforced --timeout 2m");
         let binding = namespace.get("QuotaBinding", "api").await.unwrap();
@@ -152,8 +153,7 @@ pub async fn guide_secures_the_cluster_and_fails_no_request(lab: &Lab) {
     forget_certificate();
     let reason = r#"'jsonpath={.status.conditions[?(@.type=="Verified")].reason}=Unverified'"#;
     shell.run(&format!("kubectl wait quotabinding api --for {reason} --timeout 2m"));
-    let patch = r#"{"spec":{"tls":{"backend":{}}}}"#;
-    kubectl(&format!("--namespace {NAMESPACE} patch gateway public --type merge --patch {patch}"));
+    shell.run(&steps[1]);
     namespace.kubectl("wait quotabindings --all --for condition=Verified --timeout 2m");
     shop.wait_until("api", "work", |response| response.status == 200).await;
 

@@ -165,8 +165,6 @@ impl ForeignKind for HttpRoute {
 pub struct Gateway {
     /// The Secret with the certificate that it shows to backends.
     pub client_certificate: Option<PolicyName>,
-    /// Whether it has `spec.tls.backend`, which replaces all of an `EnvoyProxy`'s `backendTLS`.
-    pub has_backend_tls: bool,
     pub invalid_listeners: Vec<InvalidListener>,
 }
 
@@ -174,10 +172,8 @@ impl ForeignKind for Gateway {
     const NAME: KindName = of_gateway_api("Gateway", "gateways", "v1");
 
     fn read(object: &DynamicObject) -> Self {
-        let backend = &object.data["spec"]["tls"]["backend"];
-        let secret = &backend["clientCertificateRef"];
+        let secret = &object.data["spec"]["tls"]["backend"]["clientCertificateRef"];
         Self {
-            has_backend_tls: backend.is_object(),
             client_certificate: secret
                 .is_object()
                 .then(|| field::<Reference>(secret).resolved("Secret", object).object()),

@@ -426,11 +426,11 @@ fn binding_is_verified_only_if_the_operator_can_read_all_that_could_break_its_ro
     let with_tls = with_tls.add(gateway_object("BackendTLSPolicy", "shop/edge", &service));
     assert_unverified(&with_tls, "cannot read the Secrets");
     let with_tls = World { secrets: Some(ClientSecrets::default()), ..with_tls };
-    assert_unverified(&with_tls, "set its spec.tls.backend");
-    assert_eq!(
-        verified(&with_tls.change("gateways/eg", &json!({ "spec": { "tls": { "backend": {} } } }))).status,
-        "True"
-    );
+    assert_unverified(&with_tls, "from an EnvoyProxy");
+    let certificate = json!({ "tls": { "backend": { "clientCertificateRef": { "name": "envoy" } } } });
+    let mut route = route_under("shop/certificate", ENVOY_GATEWAY, &json!({ "name": "eg", "namespace": "infra" }));
+    route["spec"]["rules"] = json!([{ "backendRefs": [{ "name": "edge", "port": 8081 }] }]);
+    assert_eq!(verified(&with_tls.change("gateways/eg", &json!({ "spec": certificate })).add(route)).status, "True");
 }
 
 #[test]
