@@ -41,32 +41,18 @@ impl ChargedLimit<'_> {
     }
 }
 
-/// An account while one charge is evaluated on it.
-struct ChargedAccount<'a> {
+/// One charge while it is evaluated on an account. The account is passed next to it, because moving it takes long.
+struct AccountCharge<'a> {
     charged: ChargedLimit<'a>,
-    open: OpenAccount<'a>,
-    /// What the earlier charges of the request add to it, and its counter after them.
+    /// What the earlier charges of the request add to the account, and its counter after them.
     earlier: i64,
     first: Option<CounterValue>,
-    purpose: Purpose,
+    is_only_for_keys: bool,
+    /// Whether an admitted request adds to the account, if only 0.
+    is_added: bool,
 }
 
-impl ChargedAccount<'_> {
-    #[inline]
-    fn is_only_for_keys(&self) -> bool {
-        self.purpose == Purpose::Ask
-            && self.first.is_none()
-            && self.open.has_new_keys
-            && self.charged.charge.sets_keys()
-    }
-
-    /// Whether an admitted request adds to it, if only 0.
-    #[inline]
-    fn is_added_to(&self) -> bool {
-        let is_repeated = self.first.is_some() && self.charged.charge.terms().is_none();
-        (self.purpose == Purpose::Spend || is_repeated || self.is_only_for_keys()) && self.open.account.has_name()
-    }
-
+impl AccountCharge<'_> {
     /// A shadow policy denies nothing, so what it would deny was spent.
     #[inline]
     fn denies(&self, is_exceeded: bool) -> bool {
@@ -147,31 +133,35 @@ impl DecisionContext<'_> {
         if let Some(overflow) = charged.row.policy.overflow_at(at) {
             return self.charge_overflow(charged, at, overflow, may_repeat, writes);
         }
-        let mut account = self.begin_charge(charged, writes)?;
-        let (clock, before) = (self.account_clock(), account.open.account.newest());
+        let mut open = self.charged_account(charged, self.purpose(charged))?;
+        let own = self.begin_charge(charged, &mut open, writes);
+        let (clock, before) = (self.account_clock(), open.account.newest());
         let is_soft = before.soft.unwrap_or(charged.limit.soft);
-        let AccountDemand { amount, needed } = self.account_demand(charged, at, is_soft, account.earlier);
+        let AccountDemand { amount, needed } = self.account_demand(charged, at, is_soft, own.earlier);
         let mut state = state_of(before, charged.is_skipped(), clock);
         if needed > before.left().max(0) {
             // The next period has no grants, and a `Balance` has no next period.
             let fits_later = before.end > 0 && needed.unsigned_abs() <= before.limit;
             (state.exceeded, state.retry_ns) = (true, if fits_later { state.reset_ns } else { u64::MAX });
         }
-        if !account.denies(state.exceeded) && account.is_added_to() {
-            let Added { is_late, .. } = self.add(&mut account, amount.unsigned_abs(), None, writes);
+        if !own.denies(state.exceeded) && own.is_added {
+            let Added { is_late, .. } = self.add(charged, &mut open, amount.unsigned_abs(), None, writes);
             if !state.exceeded {
-                state = LimitState { is_late, ..state_of(account.open.account.newest(), charged.is_skipped(), clock) };
+                state = LimitState { is_late, ..state_of(open.account.newest(), charged.is_skipped(), clock) };
             }
         }
-        self.end_charge(account, amount, state.exceeded, may_repeat, writes);
+        self.end_charge(own, open, amount, state.exceeded, may_repeat, writes);
         Some(state)
     }
 
-    /// `None` if the limit counts without accounts.
     #[inline(always)]
-    fn begin_charge<'r>(&self, charged: ChargedLimit<'r>, writes: &Writes) -> Option<ChargedAccount<'r>> {
-        let purpose = self.purpose(charged);
-        let mut open = self.charged_account(charged, purpose)?;
+    fn begin_charge<'r>(
+        &self,
+        charged: ChargedLimit<'r>,
+        open: &mut OpenAccount<'_>,
+        writes: &Writes,
+    ) -> AccountCharge<'r> {
+        let (purpose, charge) = (self.purpose(charged), charged.charge);
         let (first, earlier) = writes.get(charged.id).map_or((None, 0), |write| (write.charged.clone(), write.hits));
         // A charge without terms that only reads has no name with it.
         if open.novelty.is_new_account()
@@ -179,22 +169,25 @@ impl DecisionContext<'_> {
         {
             open.account.name_like(&first);
         }
-        Some(ChargedAccount { charged, open, earlier, first, purpose })
+        let is_only_for_keys = purpose == Purpose::Ask && first.is_none() && open.has_new_keys && charge.sets_keys();
+        let is_repeated = first.is_some() && charge.terms().is_none();
+        let is_added = (purpose == Purpose::Spend || is_repeated || is_only_for_keys) && open.account.has_name();
+        AccountCharge { charged, earlier, first, is_only_for_keys, is_added }
     }
 
     /// Records the write of an account. `hits` is what the request has charged to it so far.
     #[inline(always)]
     fn end_charge(
         &self,
-        account: ChargedAccount<'_>,
+        own: AccountCharge<'_>,
+        open: OpenAccount<'_>,
         hits: i64,
         is_exceeded: bool,
         may_repeat: bool,
         writes: &mut Writes,
     ) {
-        let (is_denied, is_added, is_only_for_keys) =
-            (account.denies(is_exceeded), account.is_added_to(), account.is_only_for_keys());
-        let ChargedAccount { charged, open, first, .. } = account;
+        let is_denied = own.denies(is_exceeded);
+        let AccountCharge { charged, first, is_only_for_keys, is_added, .. } = own;
         let (ChargedLimit { charge, limit, id, .. }, weight) = (charged, open.weight);
         let value = if is_denied {
             None
@@ -224,25 +217,30 @@ impl DecisionContext<'_> {
 
     /// Adds an amount to the period of the request's time. `payer` is the book of the balance that pays for what exceeds it.
     #[inline(always)]
-    fn add(&self, account: &mut ChargedAccount<'_>, amount: u64, payer: Option<u64>, writes: &mut Writes) -> Added {
-        if account.charged.charge.time().is_some() && amount > 0 {
-            return self.add_with_time(account, amount, payer, writes);
+    fn add(
+        &self,
+        charged: ChargedLimit<'_>,
+        open: &mut OpenAccount<'_>,
+        amount: u64,
+        payer: Option<u64>,
+        writes: &mut Writes,
+    ) -> Added {
+        if charged.charge.time().is_some() && amount > 0 {
+            return self.add_with_time(charged, open, amount, payer, writes);
         }
-        Added {
-            drawn: self.add_to_account(account.charged, &mut account.open.account, amount, payer, writes),
-            is_late: false,
-        }
+        Added { drawn: self.add_to_account(charged, &mut open.account, amount, payer, writes), is_late: false }
     }
 
     #[inline(never)]
     fn add_with_time(
         &self,
-        account: &mut ChargedAccount<'_>,
+        charged: ChargedLimit<'_>,
+        open: &mut OpenAccount<'_>,
         amount: u64,
         payer: Option<u64>,
         writes: &mut Writes,
     ) -> Added {
-        let (charged @ ChargedLimit { charges, row, charge, id, .. }, open) = (account.charged, &mut account.open);
+        let ChargedLimit { charges, row, charge, id, .. } = charged;
         let lead = charge.lead_in(charges).unwrap_or(charge);
         let (placement, plan, account) =
             (self.place(row, lead, open), self.older_plan(row, lead, open), &mut open.account);

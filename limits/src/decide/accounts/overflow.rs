@@ -58,41 +58,44 @@ impl DecisionContext<'_> {
         may_repeat: bool,
         writes: &mut Writes,
     ) -> Option<[LimitState; 2]> {
-        let (mut allowance, mut credit) =
-            (self.begin_charge(limits[0], writes)?, self.begin_charge(limits[1], writes)?);
-        let is_soft = credit.open.account.newest().plan().soft;
+        let mut allowance = self.charged_account(limits[0], self.purpose(limits[0]))?;
+        let mut credit = self.charged_account(limits[1], self.purpose(limits[1]))?;
+        let of_allowance = self.begin_charge(limits[0], &mut allowance, writes);
+        let of_credit = self.begin_charge(limits[1], &mut credit, writes);
+        let is_soft = credit.account.newest().plan().soft;
         let AccountDemand { amount, needed } =
-            self.account_demand(limits[0], overflow.allowance.into(), is_soft, allowance.earlier);
+            self.account_demand(limits[0], overflow.allowance.into(), is_soft, of_allowance.earlier);
         let states_of = |account: &Account, credit: &Account, newly_reserved| {
             let standing = Standing { account, allowance: account.newest(), credit: credit.newest(), newly_reserved };
             self.overflow_states(standing, overflow, limits.map(|limit| limit.is_skipped()))
         };
-        let mut states = states_of(&allowance.open.account, &credit.open.account, 0);
+        let mut states = states_of(&allowance.account, &credit.account, 0);
         let is_exceeded = needed.unsigned_abs() > states[0].remaining.saturating_add(states[1].remaining);
         if is_exceeded {
-            let next = allowance.open.account.newest().limit.saturating_add(states[1].remaining);
+            let next = allowance.account.newest().limit.saturating_add(states[1].remaining);
             let retry_ns = if needed.unsigned_abs() <= next { states[0].reset_ns } else { u64::MAX };
             states = states.map(|state| LimitState { exceeded: true, retry_ns, ..state });
         }
         let mut added = Added::default();
-        if !allowance.denies(is_exceeded) {
-            if allowance.is_added_to() && credit.is_added_to() {
-                added = self.add(&mut allowance, amount.unsigned_abs(), Some(credit.open.book.number), writes);
-                self.add(&mut credit, added.drawn, None, writes);
+        if !of_allowance.denies(is_exceeded) {
+            if of_allowance.is_added && of_credit.is_added {
+                added = self.add(limits[0], &mut allowance, amount.unsigned_abs(), Some(credit.book.number), writes);
+                self.add(limits[1], &mut credit, added.drawn, None, writes);
             } else {
                 // A new account that only takes keys.
-                for account in [&mut allowance, &mut credit].into_iter().filter(|account| account.is_added_to()) {
-                    self.add(account, 0, None, writes);
+                let both = [(&of_allowance, &mut allowance), (&of_credit, &mut credit)];
+                for (own, open) in both.into_iter().filter(|(own, _)| own.is_added) {
+                    self.add(own.charged, open, 0, None, writes);
                 }
             }
             if !is_exceeded {
                 let newly_reserved = if self.reserve.is_some() { amount.unsigned_abs() } else { 0 };
-                states = states_of(&allowance.open.account, &credit.open.account, newly_reserved);
+                states = states_of(&allowance.account, &credit.account, newly_reserved);
                 states[0].is_late = added.is_late;
             }
         }
-        self.end_charge(allowance, amount, is_exceeded, may_repeat, writes);
-        self.end_charge(credit, added.drawn.cast_signed(), is_exceeded, may_repeat, writes);
+        self.end_charge(of_allowance, allowance, amount, is_exceeded, may_repeat, writes);
+        self.end_charge(of_credit, credit, added.drawn.cast_signed(), is_exceeded, may_repeat, writes);
         Some(states)
     }
 

@@ -139,7 +139,7 @@ impl StoredTerms {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add_to(self, tally: &mut Tally) {
         (tally.soft, tally.cover, tally.keys_at_end) = (self.soft, self.cover, self.keys_at_end);
         (tally.marks, tally.has_soft_overage) = (self.marks.unwrap_or(tally.marks), self.has_soft_overage);
