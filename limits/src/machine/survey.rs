@@ -27,7 +27,7 @@ pub(super) fn advance(state: &mut ReplicatedState) {
             if account.is_some_and(|account| row.books.get(account.book_number(), state.now).is_some()) {
                 note_earlier(statements, row, &visit, state.account_clock());
             } else {
-                note_window(statements, row, &visit, state.account_clock());
+                note_window(statements, row, &visit, state);
             }
         }
     }
@@ -80,16 +80,26 @@ fn note_earlier(statements: &mut Statements, row: &PolicyRow, visit: &SurveyVisi
 }
 
 /// [`SurveyJob::FindUnnamed`] for one counter that is not listed.
-fn note_window(statements: &mut Statements, row: &PolicyRow, visit: &SurveyVisit, clock: AccountClock<'_>) {
-    let (id, policy) = (visit.counter.id, visit.counter.policy());
-    let [_, used, end_word] = visit.counter.words().0;
+fn note_window(statements: &mut Statements, row: &PolicyRow, visit: &SurveyVisit, state: &ReplicatedState) {
+    let (id, policy, words) = (visit.counter.id, visit.counter.policy(), visit.counter.words());
+    let [_, used, end_word] = words.0;
     let end = calendar_window::end_seconds(end_word);
-    if used == 0 || end <= clock.today.seconds() {
-        return;
-    }
-    for surveyed in SurveyedBook::all_of(policy, row).filter(|surveyed| surveyed.may_have(&visit.counter)) {
-        if statements.survey.task_at(surveyed.key(SurveyJob::FindUnnamed), visit).is_some() {
+    for surveyed in SurveyedBook::all_of(policy, row).filter(|surveyed| used > 0 && surveyed.may_have(&visit.counter)) {
+        if statements.survey.task_at(surveyed.key(SurveyJob::FindUnnamed), visit).is_none() {
+            continue;
+        }
+        if end > state.account_clock().today.seconds() {
             statements.add_unnamed(policy, surveyed.book, id, end);
+        }
+        // Only a request knows the end of that period, so a later account cannot take this loss back.
+        if let Some(date) = calendar_window::date_within(words, surveyed.calendar.period, &state.date) {
+            let ends = CalendarEnds {
+                calendar: surveyed.calendar.clone(),
+                is_varied: statements.varied_calendars.contains(&policy),
+                within: EndRange::between(date, date),
+                has_running: true,
+            };
+            surveyed.add_losses(statements, &Losses::unnamed(ends));
         }
     }
 }

@@ -122,7 +122,10 @@ impl Counter {
         for (terms, least) in self.least.iter().filter(|(terms, least)| least.counts(now, **terms)) {
             let mut least = least.clone();
             least.tallies().into_iter().for_each(|tally| tally.age_without_forgiving(now, *terms));
-            moved.push((terms.following(before, after.terms), least));
+            let next = terms.following(before, after.terms);
+            // Where it meets the use under an override, the higher one stays, with the time of its last request.
+            least.is_dated &= next == *terms || !self.seen.contains(&next);
+            moved.push((next, least));
         }
         // An override may have terms of its own, which have not changed.
         self.least.retain(|terms, least| *terms != before || least.is_overridden);

@@ -51,6 +51,18 @@ fn counters_are_unnamed_unless_adopted_before_or_after_their_visit() {
 }
 
 #[test]
+fn counter_that_followed_a_corrected_date_is_unnamed_in_its_new_period() {
+    let mut world = world(plain(vec![monthly()]));
+    world.set_date("2027-09-10T12:00:00Z");
+    assert!(world.admits(&tokens("a", 1)));
+    world.set_date("2027-03-30T12:00:10Z");
+    assert_eq!(world.remaining("a"), 999);
+    world.put(billed(vec![monthly()]));
+    world.advance_to("2027-05-02T00:00:00Z");
+    assert_eq!((world.lost(MARCH), world.lost(APRIL)), (vec![Lost::Unnamed], vec![]));
+}
+
+#[test]
 fn month_that_ends_during_the_survey_is_unnamed() {
     // Only the counters of the other policy keep the survey busy.
     let mut world = world(Policy { name: policy_name("q"), ..plain(vec![yearly()]) }).with_clients(9000);

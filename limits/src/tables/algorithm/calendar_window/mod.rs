@@ -183,6 +183,12 @@ fn corrected_date(CounterWords([opened, _, end]): CounterWords, period: Period, 
     date.went_back_before(near, ClusterTime(opened)).map(Date::seconds)
 }
 
+/// For a window that does not end at its stored end: a date in the period with which it ends.
+pub fn date_within(counter: CounterWords, period: Period, date: &ClusterDate) -> Option<u64> {
+    let stored = StoredEnd(counter.0[2]);
+    corrected_date(counter, period, date).or(stored.is_unplaced().then_some(stored.seconds()))
+}
+
 /// The end of the window that a request has just charged, as a reservation stores it.
 pub fn end_of(counter: &CounterValue) -> u64 {
     counter.words.0[2]
@@ -237,7 +243,7 @@ pub fn has_expired(
     let Some(today) = date.at(now) else { return false };
     let has_passed = |end: u64| today.seconds() >= end + KEPT_SECONDS;
     // Late enough for the stored end too, in case the date returns.
-    if let Some(within) = corrected_date(counter, period, date).or(stored.is_unplaced().then_some(stored.seconds())) {
+    if let Some(within) = date_within(counter, period, date) {
         return has_passed(period.last_end_like(within + 2 * period.longest_seconds()));
     }
     let may_move = |(limit, calendar): (&Limit, &Calendar)| {

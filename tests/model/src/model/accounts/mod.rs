@@ -277,7 +277,8 @@ impl Accounts {
         for account in self.all.values_mut() {
             let too_old = account.too_old();
             for period in &mut account.periods[..too_old] {
-                period.may_be_gone |= period.is_final() && !period.is_late;
+                // An idle account that a `Balance` brings back has lost what became final as it went.
+                period.may_be_gone |= period.is_final() && (!period.is_late || account.is_gone);
             }
             let shortest = longest_period(model, account.book.policy).map(|length| placing::seconds(length).0);
             account.may_be_gone = account.is_gone
