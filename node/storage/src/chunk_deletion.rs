@@ -26,7 +26,11 @@ pub(super) fn delete(folder: &Path, chunks: &[u64]) -> io::Result<()> {
     for path in chunks.iter().map(|start| chunk_path(folder, *start)) {
         // If it cannot be opened, its deletion only takes longer.
         deleted.extend(File::options().write(true).open(&path).ok());
-        fs::remove_file(path)?;
+        match fs::remove_file(path) {
+            // Somebody has made room on the disk. Nothing needs the file any more.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            result => result?,
+        }
     }
     // A file whose name came back after a crash must not be shorter.
     File::open(folder)?.sync_all()?;

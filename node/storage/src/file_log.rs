@@ -117,6 +117,10 @@ impl Inner {
     }
 }
 
+fn closed() -> io::Error {
+    io::Error::other("the log is closed, because the node stops")
+}
+
 fn copy(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
@@ -132,6 +136,9 @@ impl Shared {
             let (group, earlier) = (inner.queue.take_group(), inner.check());
             drop(inner);
             let result = earlier.and_then(|()| self.save(&group, &mut files));
+            if is_last && let Err(error) = files.close() {
+                tracing::debug!(%error, "the log is closed with its padding");
+            }
             for done in group.waiting {
                 done(result.as_ref().copied().map_err(copy));
             }
@@ -141,9 +148,19 @@ impl Shared {
                 self.fail(&self.folder, &error);
             }
         }
-        if let Err(error) = files.close() {
-            tracing::debug!(%error, "the log is closed with its padding");
+    }
+
+    /// `done` gets the result of the next flush, which may be the last.
+    fn request_flush(&self, done: FlushDone, is_last: bool) {
+        let mut inner = self.inner.lock();
+        if inner.is_closed {
+            drop(inner);
+            return done(Err(closed()));
         }
+        inner.is_closed = is_last;
+        inner.queue.request_flush(done);
+        drop(inner);
+        self.requested.notify_one();
     }
 
     fn save(&self, group: &Group, files: &mut ChunkWriter) -> io::Result<()> {
@@ -233,6 +250,9 @@ impl LogStore for FileLog {
 
     fn write(&self, change: Change) -> io::Result<()> {
         let mut inner = self.shared.inner.lock();
+        if inner.is_closed {
+            return Err(closed());
+        }
         // A node with a full disk must go on, to refuse requests and to free space.
         while inner.queue.unflushed_bytes() > UNFLUSHED_BYTES_MAX && inner.failure.is_none() && !self.waits_for_space()
         {
@@ -249,8 +269,11 @@ impl LogStore for FileLog {
     }
 
     fn flush(&self, done: FlushDone) {
-        self.shared.inner.lock().queue.request_flush(done);
-        self.shared.requested.notify_one();
+        self.shared.request_flush(done, false);
+    }
+
+    fn close(&self, done: FlushDone) {
+        self.shared.request_flush(done, true);
     }
 
     fn flush_times(&self) -> Option<&Histogram> {
@@ -264,8 +287,7 @@ impl LogStore for FileLog {
 
 impl Drop for FileLog {
     fn drop(&mut self) {
-        self.shared.inner.lock().is_closed = true;
-        self.shared.requested.notify_one();
+        self.close(Box::new(drop));
         if self.writer.take().is_some_and(|writer| writer.join().is_err()) {
             tracing::error!("the log's writer panicked");
         }

@@ -162,6 +162,10 @@ pub trait LogStore: Send + Sync + 'static {
     /// Makes everything written so far durable, then calls `done`, from any thread. If the store fails or is dropped
     /// first, it calls `done` with an error.
     fn flush(&self, done: FlushDone);
+    /// Flushes for the last time and leaves the files as earlier releases do, then calls `done` like [`flush`](LogStore::flush).
+    fn close(&self, done: FlushDone) {
+        done(Ok(()));
+    }
     /// How long each flush of the disk took; several calls of [`flush`](LogStore::flush) may share one. `None` if the
     /// store does not count.
     fn flush_times(&self) -> Option<&Histogram> {

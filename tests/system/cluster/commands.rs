@@ -162,7 +162,7 @@ async fn data_of_a_stopped_node_is_inspected_and_that_of_a_running_one_is_not() 
     assert!(!is_read && text.contains("a node runs with") && text.contains("stop it first"), "{text}");
     node.stop().await;
     let (is_read, text) = inspect();
-    assert!(is_read, "{text}");
+    assert!(is_read && !text.contains("torn"), "{text}");
     for words in ["node-1", "1 start\n", "snapshot   none", "membership", "blank", "Bootstrap", "Commands"] {
         assert!(text.contains(words), "{words}: {text}");
     }

@@ -42,6 +42,13 @@ impl<P: Platform> LogAdapter<P> {
         Self { store, observer, platform: PhantomData }
     }
 
+    /// Must precede the end of the process, which drops nothing. A log that fails to close is read as after a crash.
+    pub async fn close(&self) {
+        let (sender, receiver) = oneshot::channel();
+        self.store.close(Box::new(move |result| drop(sender.send(result))));
+        drop(receiver.await);
+    }
+
     async fn flush(&self) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
         self.store.flush(Box::new(move |result| {

@@ -168,6 +168,7 @@ pub struct NotLeader {
 #[derive(Clone)]
 pub struct Consensus<P: Platform> {
     raft: RaftOf<P>,
+    log: LogAdapter<P>,
     state: Arc<State>,
     clock: Arc<ClusterClock<P>>,
     link: Arc<Link<P>>,
@@ -207,7 +208,7 @@ impl<P: Platform> Consensus<P> {
         let config = Arc::new(tuning.config()?);
         let confirmations = Arc::default();
         let network = Network::new(Arc::clone(&link), Arc::clone(&state), Arc::clone(&confirmations), piece_bytes);
-        let raft = Raft::new(link.me(), config, network, log, machine)
+        let raft = Raft::new(link.me(), config, network, log.clone(), machine)
             .await
             .map_err(|fatal| io::Error::other(fatal.to_string()))?;
         let bounds = tuning.for_disk(disk.volume.size());
@@ -220,6 +221,7 @@ impl<P: Platform> Consensus<P> {
         let early_elections = Arc::default();
         let this = Self {
             raft,
+            log,
             state,
             clock,
             link,
@@ -493,6 +495,7 @@ impl<P: Platform> Consensus<P> {
     pub async fn stop(&self) {
         // The only error is that the core had panicked, which `failed` reports.
         let _ = self.raft.shutdown().await;
+        self.log.close().await;
     }
 }
 

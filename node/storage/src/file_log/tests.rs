@@ -108,6 +108,20 @@ fn log_in_many_files_is_read_back_and_purged_file_by_file() {
 }
 
 #[test]
+fn purged_file_that_is_already_gone_does_not_stop_the_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = FileLog::open_with(folder.path(), 1024).unwrap();
+    log.write(Change::Append(records(0..200))).unwrap();
+    flush(&log);
+    fs::remove_file(&chunk_files(folder.path()).unwrap()[0].path).unwrap();
+    log.write(Change::Purge(LogId { term: 2, index: 198 })).unwrap();
+    // Files are deleted after the first flush has ended.
+    flush(&log);
+    flush(&log);
+    assert!(chunk_files(folder.path()).unwrap().len() <= 2);
+}
+
+#[test]
 fn entries_beyond_the_cache_are_read_from_their_files_and_damage_is_noticed() {
     let folder = tempfile::tempdir().unwrap();
     let log = FileLog::open_with(folder.path(), 30_000).unwrap();
@@ -133,9 +147,12 @@ fn small_entries_rarely_change_the_size_of_their_file_and_closing_removes_the_pa
         on_disk(&folder)
     });
     assert_eq!(sizes.collect::<std::collections::BTreeSet<_>>().len(), 1);
-    drop(log);
+    let (sender, receiver) = sync_channel(1);
+    log.close(Box::new(move |result| sender.send(result).unwrap()));
+    receiver.recv().unwrap().unwrap();
     let added: usize = records(10..110).iter().map(record_bytes).sum();
     assert_eq!(fs::metadata(file).unwrap().len(), before + added as u64);
+    assert!(log.write(Change::Append(vec![record(110)])).is_err() && log.flush_and_wait().is_err());
 }
 
 #[test]
