@@ -113,11 +113,24 @@ impl<T: Record> SortedTable<T> {
         // Moves the records behind it by one, up to the next gap.
         let mut moved = Some(record);
         while let Some(record) = moved {
-            moved = self.set(place, record);
-            place += 1;
+            moved = self.insert_in_segment(place, record);
+            place = (place + 1).next_multiple_of(SEGMENT);
         }
         self.len += 1;
         None
+    }
+
+    /// Returns the record that no longer fits into the segment. Each access to a segment is an atomic operation, so its records move at once.
+    fn insert_in_segment(&mut self, place: usize, record: T) -> Option<T> {
+        if self.segments.len() <= place / SEGMENT {
+            self.reach(place);
+        }
+        let rest = &mut Arc::make_mut(&mut self.segments[place / SEGMENT])[place % SEGMENT..];
+        let last = rest.iter().position(Option::is_none).unwrap_or(rest.len() - 1);
+        rest[..=last].rotate_right(1);
+        self.marks.copy_within(place..place + last, place + 1);
+        self.marks[place] = mark(record.id());
+        rest[0].replace(record)
     }
 
     pub fn remove(&mut self, id: CounterId) -> Option<T> {
@@ -126,7 +139,8 @@ impl<T: Record> SortedTable<T> {
         // Closes the gap with those records behind it that are not at their home.
         while self.at(place + 1).is_some_and(|next| self.home(next.id()) <= place) {
             if let Some(next) = self.at_mut(place + 1).take() {
-                self.set(place, next);
+                self.marks[place] = mark(next.id());
+                *self.at_mut(place) = Some(next);
             }
             place += 1;
         }
@@ -207,14 +221,6 @@ impl<T: Record> SortedTable<T> {
         self.marks.get(place..)?.first_chunk()
     }
 
-    /// Puts a record at a place, and returns the one that was there.
-    fn set(&mut self, place: usize, record: T) -> Option<T> {
-        let mark = mark(record.id());
-        let before = self.at_mut(place).replace(record);
-        self.marks[place] = mark;
-        before
-    }
-
     fn home(&self, CounterId(id): CounterId) -> usize {
         // The bytes after that of the shard, as a fraction.
         let fraction = u64::from(u32::from_be_bytes([id[1], id[2], id[3], id[4]]));
@@ -253,12 +259,18 @@ impl<T: Record> SortedTable<T> {
         (self.len, self.homes) = (len, homes_for(len));
         self.segments.reserve_exact(self.homes / SEGMENT + 2);
         self.marks = Vec::with_capacity(self.homes + 4 * SEGMENT + MARKS_COMPARED);
-        let mut next = 0;
+        // A segment is filled before it is shared, which takes no atomic operation.
+        let mut open = [const { None }; SEGMENT];
         for record in records {
-            let place = self.home(record.id()).max(next);
-            self.set(place, record);
-            next = place + 1;
+            let place = self.home(record.id()).max(self.marks.len());
+            while self.segments.len() < place / SEGMENT {
+                self.segments.push(Arc::new(std::mem::replace(&mut open, [const { None }; SEGMENT])));
+            }
+            self.marks.resize(place, 0);
+            self.marks.push(mark(record.id()));
+            open[place % SEGMENT] = Some(record);
         }
+        self.segments.push(Arc::new(open));
         self.reach(self.homes - 1);
     }
 }
