@@ -15,7 +15,9 @@ use crate::version::numbers;
 
 const MIB: u64 = 1 << 20;
 /// The memory of a node without counters, under load; see docs/guides/capacity.md.
-const MEMORY_BASE: u64 = 256 * MIB;
+const MEMORY_BASE: u64 = 192 * MIB;
+/// The same for older nodes, which cache more of their log and use huge pages.
+const MEMORY_BASE_BEFORE_0_5: u64 = 256 * MIB;
 /// The memory of a counter at the peak, while a snapshot is written.
 const COUNTER_MEMORY: u64 = 190;
 /// The disk space of a counter in two snapshots: the current one, and the next while it is written.
@@ -56,7 +58,7 @@ pub(super) async fn reconcile(
     let bound = spec.counters_max.or(in_force);
     let status = CapacityStatus {
         counters_max: in_force.map(i64::from),
-        memory_needed: bound.map(memory_needed),
+        memory_needed: bound.map(|bound| memory_needed(spec, bound)),
         storage_needed: bound.map(|bound| storage_needed(spec, bound)),
         storage: volumes.smallest,
     };
@@ -96,8 +98,9 @@ async fn send_bound(limiters: &Limiters, leader: &Target, wanted: Option<u32>) -
     }
 }
 
-fn memory_needed(bound: u32) -> Quantity {
-    Quantity::mebibytes(MEMORY_BASE + COUNTER_MEMORY * u64::from(bound))
+fn memory_needed(spec: &RateLimitClusterSpec, bound: u32) -> Quantity {
+    let base = if numbers(&spec.version) >= vec![0, 5] { MEMORY_BASE } else { MEMORY_BASE_BEFORE_0_5 };
+    Quantity::mebibytes(base + COUNTER_MEMORY * u64::from(bound))
 }
 
 fn storage_needed(spec: &RateLimitClusterSpec, bound: u32) -> Quantity {

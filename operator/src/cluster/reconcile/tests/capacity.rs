@@ -216,3 +216,13 @@ async fn memory_or_volume_too_small_for_the_bound_is_reported() {
         assert!(scene.message("Degraded").contains(words), "{}", scene.message("Degraded"));
     }
 }
+
+#[tokio::test]
+async fn nodes_from_0_5_on_need_less_memory() {
+    let scene = Scene::with_volumes().await;
+    for (version, needed) in [("0.4.0", "981Mi"), ("0.5.0-rc.1", "917Mi"), ("0.10.0", "917Mi")] {
+        scene.has_bound(4_000_000);
+        scene.resize(json!({"paused": true, "version": version})).await;
+        assert_eq!(scene.status()["capacity"]["memoryNeeded"], needed, "{version}");
+    }
+}
