@@ -107,7 +107,7 @@ async fn checked_sample(row: Row, target: &Target<'_>, span: Duration) -> Result
         return Ok(sample(row, target, span).await?.0);
     };
     for _ in 0..ELECTIONS_MAX {
-        let before = Usage::of(cluster).await?;
+        let before = Usage::settled(cluster).await?;
         let (sample, requests) = sample(row, target, span).await?;
         let usage = Usage::of(cluster).await?.since(&before);
         if usage.terms == 0 {

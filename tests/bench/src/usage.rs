@@ -1,11 +1,15 @@
 //! Reads from the metrics of the nodes what they did during a measurement.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use quorate_harness::client::Client;
-use quorate_harness::cluster::Cluster;
+use quorate_harness::cluster::{Cluster, TIMEOUT, pause};
 
 use crate::rows::RequestKind;
+
+/// Nodes that make no decision for this long have none left.
+const SETTLED: Duration = Duration::from_millis(50);
 
 /// What the nodes have done since their start.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,6 +33,20 @@ impl Usage {
             usage.add(&response.expect_status(200).text())?;
         }
         Ok(usage)
+    }
+
+    /// The same once the nodes have decided the requests that an ended load has left in flight.
+    pub async fn settled(cluster: &Cluster) -> Result<Self, String> {
+        let (began, mut last) = (Instant::now(), Self::of(cluster).await?);
+        while began.elapsed() < TIMEOUT {
+            pause(SETTLED).await;
+            let now = Self::of(cluster).await?;
+            if now.verdicts == last.verdicts {
+                return Ok(now);
+            }
+            last = now;
+        }
+        Err("the nodes still make decisions after the load has ended; what else sends requests?".to_owned())
     }
 
     fn add(&mut self, metrics: &str) -> Result<(), String> {
