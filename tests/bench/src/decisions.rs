@@ -1,5 +1,6 @@
 //! Measures the throughput of the kinds of requests that `peers` does not compare with other servers.
 
+use crate::process::Process;
 use crate::report::Figure;
 use crate::rows::{BATCHES, RequestKind, Row, SINGLES};
 use crate::throughput::{self, Target};
@@ -17,5 +18,8 @@ const ROWS: [Row; 7] = [
 
 pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
     let cluster = servers::cluster().await?;
-    throughput::measure(options, &ROWS.map(|row| (row, Target::plain(&cluster)))).await
+    let mut figures = throughput::measure(options, &ROWS.map(|row| (row, Target::plain(&cluster)))).await?;
+    let peaks: Result<Vec<_>, _> = servers::processes(&cluster).into_iter().map(Process::memory_peak).collect();
+    figures.push(Figure::mebibytes("peak memory of a node", &peaks?));
+    Ok(figures)
 }

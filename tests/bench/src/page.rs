@@ -10,16 +10,20 @@ use crate::{Options, Part, host, plot};
 
 pub const PATH: &str = "docs/benchmarks.md";
 
-/// The part's table, and below it the command and the hardware.
+/// The part's table. The command and the hardware follow it, unless the page names the same at its top.
 pub fn section(part: Part, options: Options, figures: &[Figure]) -> Result<String, String> {
     let (name, Options { runs, seconds }) = (part.name(), options);
     let table = render(&template(part), figures).map_err(|why| format!("tests/bench/tables/{name}.md: {why}"))?;
+    let hardware = host::hardware()?;
+    if repository_text(PATH).contains(&format!("`make bench RUNS={runs} SECONDS={seconds}` on {hardware}")) {
+        return Ok(table);
+    }
     let length = match part {
         Part::Growth | Part::Operator | Part::Reports => String::new(),
         Part::Apply | Part::Failures | Part::Memory => format!(" RUNS={runs}"),
         _ => format!(" RUNS={runs} SECONDS={seconds}"),
     };
-    Ok(format!("\n{table}\n`make bench ONLY={name}{length}` on {}.\n\n", host::hardware()?))
+    Ok(format!("{table}\n`make bench ONLY={name}{length}` on {hardware}.\n"))
 }
 
 /// Replaces the part's section of the page. The part `peers` also has a chart.
