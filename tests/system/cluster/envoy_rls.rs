@@ -214,7 +214,7 @@ async fn request_larger_than_its_limit_is_denied_without_retry_after() {
         assert!(!denied.header("ratelimit").contains(";t="), "{}", denied.header("ratelimit"));
     }
     let mut gateway = node.client().header("x-client-id", b"none-a");
-    let denied = gateway.get("/v1/authorize").await.unwrap();
+    let denied = gateway.get("/v1/authorize?timeout=3s").await.unwrap();
     assert_eq!((denied.status, denied.header("retry-after")), (429, ""));
     assert!(!denied.header("ratelimit").contains(";t="), "{}", denied.header("ratelimit"));
 }

@@ -93,7 +93,7 @@ async fn idempotency_key_is_the_id_of_a_check_or_reservation_but_not_of_a_gatewa
     assert_eq!(post(&long, "/v1/holds", &body).await.json::<Value>()["hold"]["id"], first["hold"]["id"]);
     assert_eq!(used().await, 4);
 
-    for path in ["/v1/authorize", "/rate/increment?client_id=a"].repeat(2) {
+    for path in ["/v1/authorize?timeout=3s", "/rate/increment?client_id=a"].repeat(2) {
         post("three", path, &json!({})).await;
     }
     assert_eq!(used().await, 8);
