@@ -51,10 +51,13 @@ fn every_relative_link_resolves_to_a_file_and_a_heading() {
     let (docs, mut broken, mut count) = (repository_path("docs"), vec![], 0);
     for page in &all {
         let text = read_to_string(page).unwrap();
+        // The benchmark's templates become sections of docs/benchmarks.md.
+        let folder =
+            if page.starts_with(repository_path("tests/bench/tables")) { &docs } else { page.parent().unwrap() };
         for link in links(&text).into_iter().filter(|link| !link.contains("://") && !link.starts_with("mailto:")) {
             count += 1;
             let (path, anchor) = link.split_once('#').unwrap_or((&link, ""));
-            let target = if path.is_empty() { page.clone() } else { normalize(&page.parent().unwrap().join(path)) };
+            let target = if path.is_empty() { page.clone() } else { normalize(&folder.join(path)) };
             let error = if !target.exists() {
                 "no such file"
             } else if page.starts_with(&docs) && !target.starts_with(&docs) {
