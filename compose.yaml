@@ -13,7 +13,7 @@
 name: quorate
 
 x-limiter: &limiter
-  image: quorate/ratelimiter:0.5.0
+  image: quorate/ratelimiter:0.6.0
   # limiter-1 builds the image for all three. Concurrent builds of one tag can fail with "already exists".
   pull_policy: never
   restart: unless-stopped

@@ -1,7 +1,7 @@
 // Writes an image of one program, as an archive that containerd and Docker import. The program needs no base image,
 // because the image contains the shared libraries that it is linked with. Needs neither a daemon nor root.
 //
-//	image -name quorate/ratelimiter:0.5.0 -output limiter.tar [-user 65532] [-label name=value]… [-sbom file]
+//	image -name quorate/ratelimiter:0.6.0 -output limiter.tar [-user 65532] [-label name=value]… [-sbom file]
 //	      [-roots file] [-path /bin/name] program [argument…]
 package main
 

@@ -3,8 +3,8 @@ name: quorate
 description: The operator of Quorate, a distributed rate limiter that needs no Redis, and its resources RateLimitCluster, QuotaPolicy, QuotaOverride and QuotaBinding.
 type: application
 # The chart, the operator and the limiter are released together, under one version.
-version: 0.5.0
-appVersion: 0.5.0
+version: 0.6.0
+appVersion: 0.6.0
 kubeVersion: ">= 1.31.0-0"
 keywords: [rate-limiting, quota, raft, gateway-api]
 annotations:

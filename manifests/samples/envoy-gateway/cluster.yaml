@@ -5,7 +5,7 @@ metadata:
   name: counters
   namespace: envoy-gateway-system
 spec:
-  version: 0.5.0
+  version: 0.6.0
   redisProtocol: true
   network:
     # Without tokens, every client that reaches the port can change all keys.
