@@ -57,8 +57,8 @@ pub const INVOICES: u32 = 5;
 /// Bindings can count the usage of models, constant costs and digests of headers, and nodes read more responses correctly.
 pub const MODEL_USAGE: u32 = 5;
 
-/// The highest level that this release can apply.
-pub const LATEST: u32 = 5;
+/// The highest level that this release can apply. Level 6 has the rules and the snapshots of level 5.
+pub const LATEST: u32 = 6;
 
 /// The feature level of a cluster; 0 at the bootstrap. Each method says whether one rule is in force. Where an older rule
 /// needs more than a line, its code is in a module named `legacy`.

@@ -16,7 +16,8 @@ const ENTRIES: usize = 3000;
 /// The checksums of the logs of the released levels, from level 1. Those of levels 1 and 2 have the hashes that version
 /// 0.2.0 computes, and each later one those of the release that added its level. A release appends its level; no entry
 /// ever changes.
-const RELEASED: [u64; 4] = [0x3d95_e3c5_212e_20e1, 0x0c3b_738e_1de0_38b4, 0x6875_6765_5d2d_887e, 0x7481_9cea_e6ef_f82f];
+const RELEASED: [u64; 5] =
+    [0x3d95_e3c5_212e_20e1, 0x0c3b_738e_1de0_38b4, 0x6875_6765_5d2d_887e, 0x7481_9cea_e6ef_f82f, 0x0d86_c0b8_acd4_c0fd];
 
 fn path(level: u32) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("golden/level-{level}.log"))
