@@ -7,7 +7,6 @@ use mimalloc::MiMalloc;
 use quorate_node::cli::Cli;
 
 /// A request allocates many short-lived strings and lists on one thread and frees them on another.
-/// `.cargo/config.toml` has options for its build.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
@@ -15,20 +14,21 @@ fn main() -> ExitCode {
     quorate_node::cli::run(Cli::parse())
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
-    /// mimalloc ignores an option that it no longer knows. Blocks in a shared page follow each other without a gap, and
+    /// Shared pages for large blocks would take 4 MiB for each size and thread.
+    /// Blocks in a shared page follow each other without a gap, and
     /// those with pages of their own begin at multiples of 64 KiB.
     #[test]
     fn large_buffers_share_no_page_of_the_allocator() {
         let buffers = [(); 8].map(|()| Vec::<u8>::with_capacity(100 << 10));
         let offsets = buffers.each_ref().map(|buffer| buffer.as_ptr().addr() % (64 << 10));
-        assert_eq!(offsets, [offsets[0]; 8], "mimalloc was built without the option in .cargo/config.toml");
+        assert_eq!(offsets, [offsets[0]; 8], "mimalloc was built with MI_ENABLE_LARGE_PAGES");
     }
 
     #[test]
     fn allocator_turns_huge_pages_off() {
         let are_off = rustix::thread::transparent_huge_pages_are_disabled().unwrap();
-        assert!(are_off, "mimalloc was built without the option in .cargo/config.toml");
+        assert!(are_off, "mimalloc was built without its feature no_thp");
     }
 }

@@ -1,7 +1,7 @@
 //! The runtime on which the node's code runs: tokio in the product, a seeded simulator in tests.
 //!
 //! It also has the two things that storage and network share: the [`ClusterId`] and the histograms of [`step_times`].
-//! It must not know limits, Raft, files or sockets.
+//! [`os`] has what differs between operating systems. This crate must not know limits or Raft.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
 use std::fmt::Debug;
@@ -11,11 +11,11 @@ use std::task::Poll;
 use std::time::{Duration, SystemTime};
 
 use openraft_rt::{AsyncRuntime, Instant as _};
-use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
 
 mod cluster_id;
+pub mod os;
 pub mod step_times;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -56,7 +56,7 @@ pub trait Platform: Copy + Debug + Default + Eq + Ord + Send + Sync + 'static {
     /// majority of the voters agrees.
     fn wall_clock() -> u64;
 
-    /// How long the host was suspended since it started. [`now`](Self::now) does not advance in this time. Two results may
+    /// A clock that advances only while the host is suspended, when [`now`](Self::now) stands still. Two results may
     /// differ by less than a millisecond although it was not suspended. Simulated hosts never are.
     fn suspended() -> Duration {
         Duration::ZERO
@@ -154,9 +154,7 @@ impl Platform for Tokio {
     }
 
     fn suspended() -> Duration {
-        let (awake, all) = (clock_gettime(ClockId::Monotonic), clock_gettime(ClockId::Boottime));
-        let nanos = (all.tv_sec - awake.tv_sec) * 1_000_000_000 + all.tv_nsec - awake.tv_nsec;
-        Duration::from_nanos(u64::try_from(nanos).unwrap_or_default())
+        os::os().suspended()
     }
 
     /// Rounds begin at multiples of their interval, so that all tasks of an idle node share their wake-ups.

@@ -12,8 +12,6 @@ pub enum Bug {
     EmptyDiskOldId,
     /// A leader reads its state without confirming that it still leads.
     ReadWithoutBarrier,
-    /// Answers to appends from before a read count as its confirmation.
-    ReadConfirmedByOldAnswers,
     /// Cluster time runs one percent faster than the monotonic clock.
     ClockTooFast,
     /// A late copy of its opening reopens a session that has ended.

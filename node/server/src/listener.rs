@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_node_network::security::{self, Connection, Stream, TlsSource, Trust};
+use quorate_node_platform::os::os;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 use super::access::{Origin, PeerAddress};
 
 /// What the kernel keeps for a client that does not read. By default it copies up to 4 MiB for each connection.
-#[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
 
 /// How long a connection is idle before the kernel checks whether its client still exists. Redis waits as long.
@@ -46,11 +46,7 @@ impl Listener {
                 let (stream, from) = listener.accept().await?;
                 stream.set_nodelay(true)?;
                 // The kernel closes an HTTP/1 connection whose client reads nothing.
-                #[cfg(target_os = "linux")]
-                SockRef::from(&stream).set_tcp_user_timeout(Some(unread))?;
-                #[cfg(target_os = "linux")]
-                // Not every sandbox supports it.
-                let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+                os().bound_sending(&stream, unread, UNSENT_BYTES_MAX)?;
                 Ok(Accepted::Tcp(stream, from, tls.clone()))
             }
             Self::Unix(listener) => Ok(Accepted::Unix(listener.accept().await?.0)),

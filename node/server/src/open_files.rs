@@ -16,6 +16,8 @@ const INTERNAL: usize = PEERS + 3 * Bounds::INTERNAL_CONNECTIONS_MAX;
 const RESERVED: usize = Bounds::GRPC_CONNECTIONS_MAX + INTERNAL + OWN;
 /// A warning is logged if fewer connections than this remain of the default.
 const CONNECTIONS_FEW: usize = 4096;
+/// macOS reports no hard limit, but may refuse a soft limit above its `OPEN_MAX`.
+const FILES_WITHOUT_HARD_LIMIT: u64 = 10_240;
 
 /// The maximum number of connections of each port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +69,10 @@ impl ConnectionBudget {
 /// Raises the soft limit of open files to the hard limit, and returns the resulting limit.
 fn raise() -> usize {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if limit.current != limit.maximum && setrlimit(Resource::Nofile, raised).is_ok() {
-        tracing::info!(from = limit.current, to = limit.maximum, "raised the limit of open files");
+    let wanted = limit.maximum.unwrap_or(FILES_WITHOUT_HARD_LIMIT);
+    let raised = Rlimit { current: Some(wanted), ..limit };
+    if limit.current.is_some_and(|current| current < wanted) && setrlimit(Resource::Nofile, raised).is_ok() {
+        tracing::info!(from = limit.current, to = wanted, "raised the limit of open files");
     }
     getrlimit(Resource::Nofile).current.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX))
 }

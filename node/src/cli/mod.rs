@@ -142,8 +142,7 @@ pub enum Command {
     Inspect(inspect::InspectArgs),
 }
 
-/// The thread for everything but clients. openraft is only safe on one: with two, a replication stream of an earlier term can
-/// read the commit index of a later one; see docs/decisions/0022-clients-have-their-own-threads.md.
+/// The thread for everything but clients; see docs/decisions/0022-clients-have-their-own-threads.md.
 const THREADS: usize = 1;
 
 /// Runs the command to completion.

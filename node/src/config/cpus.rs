@@ -1,8 +1,9 @@
 //! The CPUs that this process may use, and how many client threads follow from them; see
 //! docs/decisions/0022-clients-have-their-own-threads.md.
 
-use std::collections::BTreeSet;
-use std::{fmt, fs, thread};
+use std::{fmt, thread};
+
+use quorate_node_platform::os::os;
 
 /// The most client threads without a CPU quota. Others may use the cores too, so their number says little.
 const THREADS_WITHOUT_QUOTA_MAX: usize = 4;
@@ -19,25 +20,12 @@ impl Cpus {
     pub(super) fn find() -> Self {
         // The smaller of affinity and quota (cgroup v1 or v2). It does not report which of them that is.
         let available = thread::available_parallelism().map_or(1, usize::from);
-        let read = |path| fs::read_to_string(path).unwrap_or_default();
-        Self::of(available, &read("/proc/self/status"), &read("/sys/devices/system/cpu/online"))
+        Self::of(available, os().allowed_cores())
     }
 
-    fn of(available: usize, process_status: &str, online: &str) -> Self {
-        let allowed = process_status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
-        // The allowed CPUs of a virtual machine include those that could be plugged in later.
-        let cores = parse_cpu_list(allowed.unwrap_or_default()).intersection(&parse_cpu_list(online)).count();
-        if available < cores { Self::Quota(available) } else { Self::Cores(available) }
+    fn of(available: usize, allowed_cores: Option<usize>) -> Self {
+        if Some(available) < allowed_cores { Self::Quota(available) } else { Self::Cores(available) }
     }
-}
-
-/// Parses a list of the kernel such as `0-3,8`, and skips what is invalid.
-fn parse_cpu_list(list: &str) -> BTreeSet<u16> {
-    let range = |item: &str| {
-        let (low, high) = item.split_once('-').unwrap_or((item, item));
-        Some(low.parse::<u16>().ok()?..=high.parse().ok()?)
-    };
-    list.trim().split(',').filter_map(range).flatten().collect()
 }
 
 /// What determines the number of client threads. It is displayed as the reason for that number.
@@ -82,19 +70,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fewer_cpus_than_allowed_online_cores_mean_a_quota() {
-        let status = |allowed| format!("Cpus_allowed:\tff\nCpus_allowed_list:\t{allowed}\nMems_allowed_list:\t0\n");
-        for (available, allowed, online, expected) in [
-            (64, "0-63", "0-63\n", Cpus::Cores(64)),
-            (8, "0-63", "0-63\n", Cpus::Quota(8)),
-            (5, "0-3,8", "0-63\n", Cpus::Cores(5)),
-            (4, "0-3,8", "0-63\n", Cpus::Quota(4)),
-            (64, "0-239", "0-63\n", Cpus::Cores(64)),
-            (8, "0-63", "", Cpus::Cores(8)),
-            (8, "x-", "0-63\n", Cpus::Cores(8)),
-        ] {
-            assert_eq!(Cpus::of(available, &status(allowed), online), expected, "{allowed} of {online}");
-        }
+    fn fewer_cpus_than_allowed_cores_mean_a_quota() {
+        assert_eq!(Cpus::of(64, Some(64)), Cpus::Cores(64));
+        assert_eq!(Cpus::of(8, Some(64)), Cpus::Quota(8));
+        assert_eq!(Cpus::of(8, None), Cpus::Cores(8));
     }
 
     #[test]

@@ -130,7 +130,7 @@ impl Default for Host {
 
 impl Host {
     pub fn find() -> Self {
-        let host_name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok().or(std::env::var("HOSTNAME").ok());
+        let host_name = rustix::system::uname().nodename().to_str().map(str::to_owned).ok();
         Self {
             host_name: host_name.map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()),
             raft_vol_dir: std::env::var("RAFT_VOL_DIR").ok(),

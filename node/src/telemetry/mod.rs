@@ -14,8 +14,10 @@ pub struct LogSettings {
     pub format: LogFormat,
 }
 
-/// Libraries whose warnings add nothing to our own conditions, metrics and log lines.
-const QUIET_LIBRARIES: [&str; 3] = ["openraft", "chunked_wal", "raft_log"];
+/// openraft warns of every retry, which adds nothing to our own conditions, metrics and log lines. Some of its modules also log an
+/// error for each call that meets a stopped Raft, as at every shutdown. If that is a failure, the node reports its cause.
+const QUIET_OPENRAFT: &str =
+    "openraft=error,openraft::raft=off,openraft::core::heartbeat=off,openraft::core::sm::handle=off";
 
 /// Validates a filter, and catches likely typing errors.
 ///
@@ -34,13 +36,13 @@ pub fn check_filter(filter: &str) -> Result<(), String> {
     EnvFilter::try_new(filter).map(drop).map_err(|error| format!("{filter:?} is not a valid filter: {error}"))
 }
 
-/// Adds a directive that logs only errors of libraries which report every retry as a warning, unless the filter names
-/// them.
+/// Adds [`QUIET_OPENRAFT`], unless the filter names that library.
 fn with_quiet_libraries(filter: &str) -> String {
-    QUIET_LIBRARIES
-        .iter()
-        .filter(|library| filter != "off" && !filter.contains(*library))
-        .fold(filter.to_owned(), |filter, library| format!("{filter},{library}=error"))
+    if filter == "off" || filter.contains("openraft") {
+        filter.to_owned()
+    } else {
+        format!("{filter},{QUIET_OPENRAFT}")
+    }
 }
 
 /// Sends this process's log events and panics to standard error from now on.

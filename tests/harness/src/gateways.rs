@@ -168,7 +168,7 @@ impl Gateway {
         let address = SocketAddr::from((cluster.spare_address(120 + number), 9999));
         let recipe = Recipe::of_compose().change("listen 9999;", &format!("listen {address};"));
         let recipe = (1..).zip(nodes).fold(recipe, |recipe, (limiter, node)| {
-            recipe.change(&format!("server limiter-{limiter}:20001;"), &format!("server {node};"))
+            recipe.change(&format!("server limiter-{limiter}:20001 "), &format!("server {node} "))
         });
         Self::start_nginx(cluster, number, address, recipe, &[]).await
     }

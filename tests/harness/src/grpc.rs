@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 
 /// The path of the method.
 pub const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
+const PROCESS: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 /// Longer than any deadline of the product.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default deadline of a decision: the longest, so that tests do not depend on the load of the host.
@@ -240,6 +241,27 @@ impl GrpcConnection {
     pub async fn should_rate_limit(&mut self, request: &RateLimitRequest) -> RateLimitResponse {
         self.try_should_rate_limit(request).await.unwrap()
     }
+
+    /// Sends the header `x-client-id` to external processing. Returns the denial as lossy text, or `None` if the request may pass.
+    pub async fn process_headers(&mut self, binding: &str, client: &str) -> Option<String> {
+        let header = field(1, &[field(1, b"x-client-id"), field(3, client.as_bytes())].concat());
+        let request_headers = field(2, &field(1, &header));
+        let response = self.call(PROCESS, &[("x-quorate-binding", binding)], &request_headers).await.unwrap();
+        assert!(!response.body.is_empty(), "{}", response.message);
+        let denial = ProcessingResponse::decode(response.body).unwrap().immediate_response?;
+        Some(String::from_utf8_lossy(&denial).into_owned())
+    }
+}
+
+/// A length-delimited field of a short protobuf message.
+fn field(number: u8, content: &[u8]) -> Vec<u8> {
+    [&[(number << 3) | 2, u8::try_from(content.len()).unwrap()], content].concat()
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ProcessingResponse {
+    #[prost(bytes = "vec", optional, tag = "7")]
+    immediate_response: Option<Vec<u8>>,
 }
 
 /// Removes the frames from messages and concatenates the messages.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::feature_level::ACCOUNTS;
+use quorate_limits::feature_level::{ACCOUNTS, INVOICES};
 use quorate_limits::{
     AccountChange, AccountOptions, AccountOutcome, Algorithm, Calendar, Consistency, Costs, Descriptor, Limit, Period,
     Policy, PolicyName, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome,
@@ -351,7 +351,7 @@ pub async fn send_adjustment(run: &Run, what: &str, request: &AdjustRequest) -> 
 pub async fn grant(run: &Run, customer: &'static str, limit: usize, amount: u64) -> bool {
     let amounts = std::array::from_fn(|at| if at == limit { amount } else { 0 });
     let ticket = run.witness().accounts.send(customer, Operation::Grant, amounts);
-    let note = (run.is_upgraded() && chance::happens(500)).then(|| format!("top-up of {amount}"));
+    let note = (run.ledger().level() >= INVOICES && chance::happens(500)).then(|| format!("top-up of {amount}"));
     let request = AdjustRequest { note, ..grant_request(customer, limit, amount, ticket.to_string()) };
     let what = format!("grant {amounts:?} to {customer} as {ticket}");
     match send_adjustment(run, &what, &request).await {

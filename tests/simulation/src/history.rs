@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use openraft_rt_sim::SimInstant;
+use quorate_node_platform::testing::SimInstant;
 
 /// The events of one run.
 #[derive(Debug)]

@@ -4,7 +4,7 @@
 //! that spawned it; [`Host::run`] runs the first one. Network, clients, nemesis and oracles belong to no host. They use
 //! true time and are never paused.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::fmt;
 use std::future::Future;
 use std::io;
@@ -17,8 +17,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use openraft::OptionalSend;
 use openraft_rt::{AsyncRuntime, Instant};
-use openraft_rt_sim::{Elapsed, SimInstant, SimJoinError, SimJoinHandle, SimRuntime, SimSleep, SimTimeout};
 use parking_lot::Mutex;
+use quorate_node_platform::testing::{SimInstant, SimRuntime};
 
 use super::wall_clock::WallClock;
 
@@ -110,21 +110,6 @@ fn rate() -> u64 {
     CURRENT.with_borrow(|host| host.as_ref().map_or(TRUE_RATE, |host| host.rate))
 }
 
-/// How often the tasks of a thread may be polled while time stands still. The simulator has twice this limit, but it
-/// hangs when it reports a task that exceeds it: it drops that task while its own state is locked.
-const POLLS_PER_INSTANT_MAX: u64 = 50_000;
-
-/// Panics if the tasks of this thread are in a busy loop.
-fn count_poll() {
-    thread_local! {
-        static POLLS: Cell<Option<(SimInstant, u64)>> = const { Cell::new(None) };
-    }
-    let now = SimInstant::now();
-    let polls = POLLS.get().filter(|(since, _)| *since == now).map_or(0, |(_, polls)| polls) + 1;
-    POLLS.set(Some((now, polls)));
-    assert!(polls <= POLLS_PER_INSTANT_MAX, "busy loop: {POLLS_PER_INSTANT_MAX} polls while time stands still");
-}
-
 /// A future that runs on a host, or on none.
 pub struct HostFuture<'a, T> {
     host: Option<Arc<Host>>,
@@ -138,7 +123,6 @@ impl<T> Future for HostFuture<'_, T> {
         if self.host.as_ref().is_some_and(|host| host.park_if_paused(cx)) {
             return Poll::Pending;
         }
-        count_poll();
         with_current_host(self.host.clone(), || self.future.as_mut().poll(cx))
     }
 }
@@ -163,6 +147,14 @@ impl Instant for HostInstant {
     fn now() -> Self {
         let elapsed = SimInstant::now().elapsed_since_start().as_nanos() * u128::from(rate()) / u128::from(TRUE_RATE);
         Self(CLOCK_START + Duration::from_nanos(u64::try_from(elapsed).unwrap()))
+    }
+
+    fn checked_add(&self, span: Duration) -> Option<Self> {
+        self.0.checked_add(span).map(Self)
+    }
+
+    fn checked_sub(&self, span: Duration) -> Option<Self> {
+        self.0.checked_sub(span).map(Self)
     }
 }
 
@@ -212,12 +204,12 @@ impl fmt::Debug for HostRuntime {
 }
 
 impl AsyncRuntime for HostRuntime {
-    type JoinError = SimJoinError;
-    type JoinHandle<T: OptionalSend + 'static> = SimJoinHandle<T>;
-    type Sleep = SimSleep;
+    type JoinError = <SimRuntime as AsyncRuntime>::JoinError;
+    type JoinHandle<T: OptionalSend + 'static> = <SimRuntime as AsyncRuntime>::JoinHandle<T>;
+    type Sleep = <SimRuntime as AsyncRuntime>::Sleep;
     type Instant = HostInstant;
-    type TimeoutError = Elapsed;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = SimTimeout<T>;
+    type TimeoutError = <SimRuntime as AsyncRuntime>::TimeoutError;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = <SimRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <SimRuntime as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = <SimRuntime as AsyncRuntime>::Mpsc;
     type Watch = <SimRuntime as AsyncRuntime>::Watch;
@@ -294,16 +286,6 @@ mod tests {
             assert!(timed_out.await.is_err());
             assert_eq!(SimInstant::now() - started, Duration::from_secs(20));
         });
-    }
-
-    #[test]
-    #[should_panic(expected = "busy loop")]
-    fn busy_loop_is_reported() {
-        let busy = std::future::poll_fn(|cx| {
-            cx.waker().wake_by_ref();
-            Poll::<()>::Pending
-        });
-        SimRuntime::with_seed(0).block_on(Host::new(TRUE_RATE, Arc::default()).run(busy));
     }
 
     #[test]

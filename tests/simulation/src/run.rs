@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft_rt::AsyncRuntime as _;
-use openraft_rt_sim::SimRuntime;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_membership::{ReplacementRules, voters_of};
 use quorate_node_platform::Platform as _;
+use quorate_node_platform::testing::SimRuntime;
 use quorate_node_replica::bugs::{self, Bug};
 use quorate_node_replica::consensus::{FEATURE_LEVEL, Tuning};
 use quorate_node_replica::probe;
@@ -503,7 +503,7 @@ fn random_config(is_large: bool) -> WorldConfig {
         ..Tuning::default()
     };
     let first_feature_level =
-        if chance::happens(OLD_BUILDS_PERMILLE) { [1, 2, 3, 4][chance::index(4)] } else { FEATURE_LEVEL };
+        if chance::happens(OLD_BUILDS_PERMILLE) { [1, 2, 3, 4, 5][chance::index(5)] } else { FEATURE_LEVEL };
     let slow_disks_permille = if chance::happens(500) { 0 } else { 500 };
     let are_accurate = chance::happens(500);
     // Real clocks drift by a ten-thousandth at most. Guarantees that hold with a drift of a tenth hold for them too.

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use openraft_rt::Instant as _;
-use openraft_rt_sim::SimInstant;
+use quorate_node_platform::testing::SimInstant;
 
 use super::hold_clients::nanos;
 

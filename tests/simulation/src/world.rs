@@ -104,7 +104,7 @@ impl Sim {
         first: impl Future<Output = A> + Send,
         second: impl Future<Output = B> + Send,
     ) -> Select2<A, B> {
-        openraft_rt_sim::SimRuntime::select2(Box::pin(first), Box::pin(second)).await
+        quorate_node_platform::testing::SimRuntime::select2(Box::pin(first), Box::pin(second)).await
     }
 }
 

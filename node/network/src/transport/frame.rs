@@ -8,6 +8,7 @@ use std::io::{self, IoSlice};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use quorate_node_platform::os::os;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::TcpStream;
@@ -32,7 +33,6 @@ const FREE_BYTES_MIN: usize = 8 << 10;
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// The kernel accepts only about this much data that it cannot send yet. The rest stays in our queue, where a frame is
 /// dropped once nobody waits for its answer.
-#[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// An idle connection is probed this often.
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(5);
@@ -67,12 +67,7 @@ pub(super) fn tune(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_PERIOD).with_interval(Duration::from_secs(1)))?;
-    #[cfg(target_os = "linux")]
-    {
-        socket.set_tcp_user_timeout(Some(SILENCE_MAX))?;
-        socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
-    }
-    Ok(())
+    os().bound_sending(stream, SILENCE_MAX, UNSENT_BYTES_MAX)
 }
 
 /// Frames to be sent, as one buffer that the kernel accepts in as few calls as possible.

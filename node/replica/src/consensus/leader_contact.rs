@@ -38,7 +38,7 @@ impl<P: Platform> LeaderContact<P> {
     }
 
     /// The time since the last append from the leader of that term, if there was one.
-    pub fn silence(&self, leader: u64, term: u64) -> Option<Duration> {
+    fn silence(&self, leader: u64, term: u64) -> Option<Duration> {
         let (vote, at) = (*self.heard.lock())?;
         ((vote.node, vote.term) == (leader, term)).then(|| P::now().saturating_duration_since(at))
     }

@@ -16,7 +16,7 @@ use openraft::storage::{
 };
 use openraft::{EntryPayload, OptionalSend};
 use quorate_node_platform::Platform;
-use quorate_node_storage::{Change, LogId, LogStore, Record};
+use quorate_node_storage::{Change, LogId, LogStore, Record, invalid};
 
 use super::convert::{Convert, decode_entry};
 use super::types::{Entry, LeaderId, Proposal, RaftLogId, RaftVote, Types};
@@ -139,10 +139,7 @@ impl<P: Platform> RaftLogReader<Types<P>> for LogAdapter<P> {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        let entries = read_entries(self.store.as_ref(), start..end, APPEND_BYTES)?;
-        // A replication task that outlived its leadership may ask for entries that were purged since. Entries after a
-        // gap must not be sent as if they followed. openraft accepts an empty result and asks again.
-        Ok(if entries.first().is_some_and(|first| first.log_id.index() != start) { Vec::new() } else { entries })
+        read_entries(self.store.as_ref(), start..end, APPEND_BYTES)
     }
 
     async fn leader_bounded_stream<RB>(
@@ -163,12 +160,42 @@ impl<P: Platform> RaftLogReader<Types<P>> for LogAdapter<P> {
         })
     }
 
+    /// openraft collects this whole stream before it applies the first entry, and a follower's backlog can have hundreds of
+    /// megabytes. So all proposals after the first [`APPEND_BYTES`] are [left in the log](Proposal::LEFT_IN_LOG).
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        entry_stream::<io::Error>(self.store.clone(), half_open(&range), |_| Ok(()))
+        let mut bytes = 0;
+        entry_stream::<io::Error>(self.store.clone(), half_open(&range), |_| Ok(())).and_then(move |mut entry| {
+            let pieces_before = bytes / APPEND_BYTES;
+            if let EntryPayload::Normal(proposal) = &mut entry.payload {
+                bytes += proposal.0.len();
+                if pieces_before > 0 {
+                    *proposal = Proposal::LEFT_IN_LOG;
+                }
+            }
+            let ends_piece = bytes / APPEND_BYTES > pieces_before;
+            async move {
+                // Heartbeats share this thread.
+                if ends_piece {
+                    P::yield_now().await;
+                }
+                Ok(entry)
+            }
+        })
     }
+}
+
+/// Reads the entry again if its proposal was [left in the log](Proposal::LEFT_IN_LOG).
+pub(super) fn with_proposal(store: &dyn LogStore, entry: Entry) -> io::Result<Entry> {
+    if entry.payload != EntryPayload::Normal(Proposal::LEFT_IN_LOG) {
+        return Ok(entry);
+    }
+    let index = entry.log_id.index();
+    let stored =
+        read_entries(store, index..index + 1, APPEND_BYTES)?.pop().filter(|stored| stored.log_id == entry.log_id);
+    stored.ok_or_else(|| invalid(format!("log record {index} was deleted before it was applied; this node must stop")))
 }
 
 /// Streams entries piece by piece; `check` must succeed before and after each piece is read.
@@ -231,4 +258,4 @@ fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

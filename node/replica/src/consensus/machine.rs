@@ -13,11 +13,12 @@ use openraft_rt::Instant as _;
 use prometheus::Histogram;
 use quorate_limits::{Frozen, StateMachine};
 use quorate_node_platform::{Platform, long_work};
-use quorate_node_storage::{Image, LogId, SnapshotStore, invalid};
+use quorate_node_storage::{Image, LogId, LogStore, SnapshotStore, invalid};
 
 use super::clock::ClusterClock;
 use super::convert::Convert as _;
 use super::image::{self, Head};
+use super::log_adapter::with_proposal;
 use super::state::State;
 use super::stored::StoredEntry;
 use super::types::{Applied, Proposal, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, Types};
@@ -32,6 +33,7 @@ const UNANNOUNCED_BYTES_MAX: usize = 8 << 10;
 
 pub struct Machine<P: Platform> {
     pub(super) state: Arc<State>,
+    log: Arc<dyn LogStore>,
     clock: Arc<ClusterClock<P>>,
     /// The last log entry that the state reflects.
     pub(super) last: Option<RaftLogId>,
@@ -53,6 +55,7 @@ struct Snapshots<P> {
 impl<P: Platform> Machine<P> {
     /// Opens the state of the last snapshot; openraft replays the log after it.
     pub async fn open(
+        log: Arc<dyn LogStore>,
         store: Arc<dyn SnapshotStore>,
         clock: Arc<ClusterClock<P>>,
         piece_bytes: usize,
@@ -62,6 +65,7 @@ impl<P: Platform> Machine<P> {
         let times = state.snapshot_times.clone();
         let mut machine = Self {
             state,
+            log,
             clock,
             last: None,
             membership: StoredMembership::default(),
@@ -170,6 +174,7 @@ impl<P: Platform> RaftStateMachine<Types<P>> for Machine<P> {
     {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
+            let entry = with_proposal(self.log.as_ref(), entry)?;
             let applied = match &entry.payload {
                 EntryPayload::Blank => {
                     let mut machine = self.state.lock();

@@ -7,9 +7,9 @@ mod acknowledged;
 mod append_pipeline;
 mod clock;
 mod commit_notices;
-mod confirmations;
 mod convert;
 mod first_snapshot;
+mod heartbeats;
 mod image;
 mod leader_contact;
 mod leader_queue;
@@ -25,13 +25,11 @@ mod receiver;
 mod snapshot_schedule;
 mod state;
 mod stored;
-mod ticks;
 mod types;
 mod view;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -65,7 +63,6 @@ pub mod openraft_side {
 use quorate_node_platform::{Platform, long_work};
 use quorate_node_storage::{Disk, LogId, invalid};
 
-use self::confirmations::{Confirmations, SequenceNumber};
 use self::leader_contact::LeaderContact;
 use self::log_adapter::LogAdapter;
 use self::log_bounds::keep_bounds;
@@ -131,6 +128,8 @@ impl Tuning {
             heartbeat_interval: millis(self.heartbeat),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: election_max,
+            // The module `heartbeats` has the timer.
+            enable_tick: false,
             enable_pre_vote: Some(true),
             // Lets a connected majority elect a leader although the old one still reaches a part of it (openraft
             // #2080).
@@ -138,11 +137,10 @@ impl Tuning {
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             // `log_bounds` purges the log instead, because openraft counts entries, not bytes.
             max_in_snapshot_log_to_keep: u64::MAX,
-            replication_lag_threshold: self.snapshot_every * 2,
             install_snapshot_timeout: 30_000,
             // The log adapter bounds an append in bytes; see `APPEND_BYTES`.
             max_payload_entries: 64,
-            // A restarted leader must be elected again: its old lease is no longer valid.
+            // A restarted leader would start an election without a pre-vote, and so disturb its successor.
             enable_leader_restore: Some(false),
             // A follower whose log became shorter has lost data. It must rejoin under a new id.
             allow_log_reversion: None,
@@ -174,7 +172,6 @@ pub struct Consensus<P: Platform> {
     link: Arc<Link<P>>,
     receiver: Arc<Receiver<P>>,
     leader_contact: Arc<LeaderContact<P>>,
-    confirmations: Arc<Confirmations>,
     early_elections: Arc<AtomicU64>,
     /// Whether the leader's queue has had no request for a long time, and has little to drop.
     is_quiet: Arc<AtomicBool>,
@@ -190,7 +187,8 @@ impl<P: Platform> Consensus<P> {
     pub async fn start(disk: &Disk, link: Arc<Link<P>>, tuning: &Tuning, reserve: u64) -> io::Result<Self> {
         let clock = Arc::new(ClusterClock::default());
         let piece_bytes = tuning.snapshot_piece_bytes;
-        let machine = Machine::open(Arc::clone(&disk.snapshots), Arc::clone(&clock), piece_bytes).await?;
+        let machine =
+            Machine::open(Arc::clone(&disk.log), Arc::clone(&disk.snapshots), Arc::clone(&clock), piece_bytes).await?;
         check_snapshot(machine.last.map(Convert::convert), disk.log.state().purged)?;
         let state = Arc::clone(&machine.state);
         let known = Arc::clone(&state);
@@ -206,8 +204,7 @@ impl<P: Platform> Consensus<P> {
         });
         let log = LogAdapter::<P>::new(Arc::clone(&disk.log), observe);
         let config = Arc::new(tuning.config()?);
-        let confirmations = Arc::default();
-        let network = Network::new(Arc::clone(&link), Arc::clone(&state), Arc::clone(&confirmations), piece_bytes);
+        let network = Network::new(Arc::clone(&link), Arc::clone(&state), piece_bytes);
         let raft = Raft::new(link.me(), config, network, log.clone(), machine)
             .await
             .map_err(|fatal| io::Error::other(fatal.to_string()))?;
@@ -217,21 +214,10 @@ impl<P: Platform> Consensus<P> {
         // Longer than a healthy leader is ever silent, and well below two election timeouts.
         let silence_max = tuning.election_max * 3 / 2;
         let (leader_contact, is_quiet) = (Arc::default(), Arc::default());
-        P::spawn(ticks::keep_time(raft.clone(), Arc::clone(&leader_contact), Arc::clone(&is_quiet), tuning.clone()));
+        P::spawn(heartbeats::send_while_leading(raft.clone(), Arc::clone(&is_quiet), tuning.heartbeat));
         let early_elections = Arc::default();
-        let this = Self {
-            raft,
-            log,
-            state,
-            clock,
-            link,
-            receiver,
-            leader_contact,
-            confirmations,
-            early_elections,
-            is_quiet,
-            silence_max,
-        };
+        let this =
+            Self { raft, log, state, clock, link, receiver, leader_contact, early_elections, is_quiet, silence_max };
         P::spawn(this.clone().watch_leaders());
         Ok(this)
     }
@@ -372,43 +358,10 @@ impl<P: Platform> Consensus<P> {
         if crate::bugs::active(crate::bugs::Bug::ReadWithoutBarrier) && self.leadership().is_some() {
             return Ok(self.raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index()));
         }
-        let began = self.confirmations.next_number();
         let at = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await.map_err(|_| self.not_leader())?;
         // A follower that has asked may wait until it has applied as much.
         self.state.needed_commit.raise(at.index());
-        #[cfg(feature = "testing")]
-        if crate::bugs::active(crate::bugs::Bug::ReadConfirmedByOldAnswers) {
-            return Ok(at.index());
-        }
-        // openraft has sent a heartbeat for this read, and its answers have usually arrived by now.
-        match P::timeout(self.silence_max, self.is_confirmed(at.committed_leader_id().term, began)).await {
-            Some(true) => Ok(at.index()),
-            _ => Err(self.not_leader()),
-        }
-    }
-
-    /// Waits until a majority has confirmed the leadership of `term` since `began`. False if this node learns of a later term first.
-    async fn is_confirmed(&self, term: u64, began: SequenceNumber) -> bool {
-        let mut server = self.raft.server_metrics();
-        loop {
-            let membership = {
-                let server = server.borrow_and_update();
-                // The members of a later term say nothing about this one.
-                if server.vote.leader_id.term > term {
-                    return false;
-                }
-                Membership::from(&*server.membership_config)
-            };
-            let confirmed = pin!(self.confirmations.wait(term, began, |mut ids| {
-                ids.insert(self.link.me());
-                membership.is_majority(&ids)
-            }));
-            match P::Rt::select2(confirmed, pin!(server.changed())).await {
-                Select2::First(()) => return true,
-                Select2::Second(Ok(())) => {}
-                Select2::Second(Err(_)) => return false,
-            }
-        }
+        Ok(at.index())
     }
 
     /// The refusal of a request for the leader, with the node that may lead instead.
@@ -475,8 +428,7 @@ impl<P: Platform> Consensus<P> {
         let upto = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
-            // openraft defers the purge of entries that a leader still replicates, and asserts that the next snapshot
-            // does not purge less. So purge only what all other members have.
+            // Only what all other members have. They would need a snapshot otherwise, and their disks may be as full.
             let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
             let matched = others.map(|(_, matched)| matched.as_ref().map(openraft::LogId::index)).min();
             let snapshot = metrics.snapshot.map(|snapshot| snapshot.index());

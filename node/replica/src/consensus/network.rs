@@ -7,24 +7,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::stream::{BoxStream, Stream, StreamExt as _, TryStreamExt as _};
+use futures::stream::{BoxStream, Stream, StreamExt as _};
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime as _, Select2};
 use quorate_node_network::transport::Lane;
 use quorate_node_platform::Platform;
-use quorate_node_storage::Image;
+use quorate_node_storage::{Image, invalid};
 use serde::de::DeserializeOwned;
 
 use super::acknowledged::Acknowledged;
 use super::append_pipeline::{self, Ahead};
 use super::commit_notices;
-use super::confirmations::Confirmations;
 use super::convert::Convert;
 use super::image::{read_piece, verify};
 use super::state::State;
@@ -47,7 +46,6 @@ pub struct Network<P: Platform> {
     link: Arc<Link<P>>,
     state: Arc<State>,
     acknowledged: Arc<Acknowledged>,
-    confirmations: Arc<Confirmations>,
     piece_bytes: usize,
 }
 
@@ -59,13 +57,8 @@ pub struct RaftConnection<P: Platform> {
 }
 
 impl<P: Platform> Network<P> {
-    pub(super) fn new(
-        link: Arc<Link<P>>,
-        state: Arc<State>,
-        confirmations: Arc<Confirmations>,
-        piece_bytes: usize,
-    ) -> Self {
-        Self { link, state, acknowledged: Arc::default(), confirmations, piece_bytes }
+    pub(super) fn new(link: Arc<Link<P>>, state: Arc<State>, piece_bytes: usize) -> Self {
+        Self { link, state, acknowledged: Arc::default(), piece_bytes }
     }
 
     fn connection(&self, target: u64, node: &Member, lane: Lane) -> RaftConnection<P> {
@@ -113,13 +106,16 @@ fn to_append<P: Platform>(request: &AppendEntriesRequest<Types<P>>) -> Append {
     }
 }
 
-fn to_response<P: Platform>(answer: AppendAnswer) -> AppendEntriesResponse<Types<P>> {
-    match answer {
-        AppendAnswer::Success => AppendEntriesResponse::Success,
-        AppendAnswer::Partial(id) => AppendEntriesResponse::PartialSuccess(id.map(Convert::convert)),
-        AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
-        AppendAnswer::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.convert()),
-    }
+fn to_result<P: Platform>(append: &Append, answer: AppendAnswer) -> Result<AppendResult<Types<P>>, RPCError<Types<P>>> {
+    Ok(match answer {
+        AppendAnswer::Success => Ok(append.last().map(Convert::convert)),
+        AppendAnswer::Partial(id) => Ok(id.map(Convert::convert)),
+        AppendAnswer::Conflict => {
+            let prev = append.prev.ok_or_else(|| unreadable(&invalid("a conflict before the first log entry")))?;
+            Err(AppendError::Conflict { log_id: prev.convert(), hint: None })
+        }
+        AppendAnswer::HigherVote(vote) => Err(AppendError::HigherVote(vote.convert())),
+    })
 }
 
 impl<P: Platform> RaftConnection<P> {
@@ -140,16 +136,13 @@ impl<P: Platform> RaftConnection<P> {
         ahead: Ahead,
         limit: Duration,
     ) -> Result<AppendAnswer, RPCError<Types<P>>> {
-        let limit = limit.max(APPEND_TIMEOUT);
+        // openraft sends the next heartbeat only when this one has ended, so a longer wait would leave the follower without any.
+        let limit = if self.lane == Lane::Log { limit.max(APPEND_TIMEOUT) } else { limit };
         // The appends ahead of it use the link first, and their flush may have begun without it.
         let limit = if ahead.appends == 0 { limit } else { 2 * limit + travel_time(ahead.bytes) };
         let before = self.network.acknowledged.so_far(self.target, append.vote);
-        let sent = self.network.confirmations.next_number();
         let answer = self.call(Kind::Append, self.lane, append.encode(), limit).await?;
         self.watch(&append, &answer, before)?;
-        if !matches!(answer, AppendAnswer::HigherVote(_)) {
-            self.network.confirmations.note(self.target, append.vote.term, sent);
-        }
         Ok(answer)
     }
 
@@ -182,7 +175,7 @@ impl<P: Platform> RaftConnection<P> {
         let ask = RequestVote {
             vote: rpc.vote.convert(),
             last: rpc.last_log_id.map(Convert::convert),
-            transfer: rpc.leadership_transfer,
+            transfer: rpc.leadership_transfer_from.is_some(),
         };
         let answer: VoteAnswer = self.call(kind, Lane::Control, encode(&ask), option.hard_ttl()).await?;
         Ok(VoteResponse {
@@ -217,18 +210,16 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
         &mut self,
         rpc: AppendEntriesRequest<Types<P>>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types<P>>, RPCError<Types<P>>> {
-        self.append(Arc::new(to_append(&rpc)), Ahead::default(), option.hard_ttl()).await.map(to_response)
+    ) -> Result<AppendResult<Types<P>>, RPCError<Types<P>>> {
+        let append = Arc::new(to_append(&rpc));
+        to_result(&append, self.append(Arc::clone(&append), Ahead::default(), option.hard_ttl()).await?)
     }
 
     fn stream_append<S>(
         &mut self,
         appends: S,
         option: RPCOption,
-    ) -> BoxFuture<
-        '_,
-        Result<BoxStream<'_, Result<StreamAppendResult<Types<P>>, RPCError<Types<P>>>>, RPCError<Types<P>>>,
-    >
+    ) -> BoxFuture<'_, Result<BoxStream<'_, Result<AppendResult<Types<P>>, RPCError<Types<P>>>>, RPCError<Types<P>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types<P>>> + OptionalSend + Unpin + 'static,
     {
@@ -242,10 +233,7 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
         let appends = commit_notices::merge::<P>(appends.map(|request| to_append(&request)), needed, may_wait).boxed();
         let (connection, limit) = (&*self, option.hard_ttl());
         let answers = append_pipeline::send_all(appends, move |append, ahead| connection.append(append, ahead, limit));
-        let results = answers.map_ok(|(append, answer)| {
-            to_response(answer)
-                .into_stream_result(append.prev.map(Convert::convert), append.last().map(Convert::convert))
-        });
+        let results = answers.map(|answered| answered.and_then(|(append, answer)| to_result(&append, answer)));
         Box::pin(std::future::ready(Ok(results.boxed())))
     }
 

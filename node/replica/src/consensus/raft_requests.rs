@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use quorate_node_platform::Platform;
 use quorate_node_storage::{Vote, is_full};
 
@@ -54,10 +54,10 @@ impl<P: Platform> Consensus<P> {
         };
         let response = self.raft.append_entries(request).await.map_err(|_| Refusal::NotRunning)?;
         Ok(encode(&match response {
-            AppendEntriesResponse::Success => AppendAnswer::Success,
-            AppendEntriesResponse::PartialSuccess(id) => AppendAnswer::Partial(id.map(Convert::convert)),
-            AppendEntriesResponse::Conflict => AppendAnswer::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => AppendAnswer::HigherVote(vote.convert()),
+            Ok(last) if last.map(Convert::convert) == append.last() => AppendAnswer::Success,
+            Ok(last) => AppendAnswer::Partial(last.map(Convert::convert)),
+            Err(AppendError::Conflict { .. }) => AppendAnswer::Conflict,
+            Err(AppendError::HigherVote(vote)) => AppendAnswer::HigherVote(vote.convert()),
         }))
     }
 
@@ -65,7 +65,11 @@ impl<P: Platform> Consensus<P> {
         let asked: RequestVote = decode(&body).map_err(Refusal::malformed)?;
         self.check_term(asked.vote)?;
         let mut request = VoteRequest::<Types<P>>::new(asked.vote.convert(), asked.last.map(Convert::convert));
-        request.leadership_transfer = asked.transfer;
+        if asked.transfer {
+            // The message does not name the leader that hands over. It is the one of the term before the candidate's.
+            let own = self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|_| Refusal::NotRunning)?;
+            request.leadership_transfer_from = (own.leader_id.term + 1 == asked.vote.term).then_some(own);
+        }
         let response =
             if kind == Kind::Vote { self.raft.vote(request).await } else { self.raft.pre_vote(request).await };
         let response = response.map_err(|_| Refusal::NotRunning)?;

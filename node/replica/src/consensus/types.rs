@@ -16,11 +16,12 @@ pub type LeaderId = leader_id_std::LeaderId<u64, u64>;
 pub type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 pub type RaftLogId = openraft::LogId<CommittedLeaderId>;
 pub type RaftVote = openraft::impls::Vote<LeaderId>;
-pub type Payload = EntryPayload<Proposal, u64, Member>;
+pub type RaftMembership = openraft::Membership<u64, Member>;
+pub type Payload = EntryPayload<Proposal, RaftMembership>;
 pub type Entry = openraft::Entry<CommittedLeaderId, Payload>;
-pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, Member>;
-pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeaderId, u64, Member>;
-pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, u64, Member, Arc<dyn Image>>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, RaftMembership>;
+pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeaderId, RaftMembership>;
+pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, RaftMembership, Arc<dyn Image>>;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Types<P>(std::marker::PhantomData<P>);
@@ -28,6 +29,11 @@ pub struct Types<P>(std::marker::PhantomData<P>);
 /// The payload of a log entry: an encoded [`quorate_limits::Batch`], opaque to Raft.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal(pub Bytes);
+
+impl Proposal {
+    /// Stands for a proposal that is read from the log only when it is applied. No batch is empty.
+    pub(super) const LEFT_IN_LOG: Self = Self(Bytes::new());
+}
 
 impl fmt::Debug for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -73,6 +79,8 @@ impl<P: Platform> RaftTypeConfig for Types<P> {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = RaftVote;
+    type Membership = RaftMembership;
+    type MembershipEdit = openraft::ChangeMembers<u64, Member>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = P::Rt;

@@ -2,7 +2,7 @@
 //!
 //! Until the successor is notified the transfer can be undone, and it is when no voter catches up in time. From then on
 //! this leader can no longer propose (openraft follows section 3.10 of Raft's dissertation), so it keeps notifying
-//! successors until another node leads.
+//! successors. If none takes over, openraft starts an election, which this node may win.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,14 +98,15 @@ impl<P: Platform> LeadershipTransfer<P> {
         if P::timeout(TRANSFER_TIMEOUT, self.queue.idle()).await.is_none() {
             return Err(TransferError::PendingProposals);
         }
-        let mut is_notified = false;
-        while self.consensus.is_running() && self.consensus.leadership().is_some() {
+        let mut notified_under = None;
+        while let Some(leadership) = self.consensus.leadership().filter(|_| self.consensus.is_running()) {
+            let is_notified = notified_under == Some(leadership);
             // The requested voter may have failed by now, so accept any after the deadline.
-            match self.successor(target.filter(|_| !is_notified || P::now() < until)) {
+            match self.successor(target.filter(|_| notified_under.is_none() || P::now() < until)) {
                 Ok(Some(successor)) => {
                     info!(to = format!("{successor:016x}"), "transferring leadership");
                     self.consensus.transfer_leader(successor).await.map_err(TransferError::Consensus)?;
-                    is_notified = true;
+                    notified_under = Some(leadership);
                     let next = self.consensus.leader_other_than(Some(me));
                     if let Some(Some(leader)) = P::timeout(self.election_max * 2, next).await {
                         return Ok(leader);

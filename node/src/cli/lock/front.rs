@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
+use std::time::Duration;
 
+use quorate_node_platform::os::os;
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
@@ -13,13 +15,14 @@ use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{Receiver, channel};
 
-use super::processes::{KILL_EVERY, adopt_orphans, descendants};
+use super::processes::{Descendants, KILL_EVERY};
 use super::signals::{Received, die, exit_code, is_raised, passed_on};
-use super::{PROGRAM, SUPERVISE, SUPERVISOR_NAME};
+use super::{SUPERVISE, SUPERVISOR_NAME};
 use crate::cli::Failure;
 
 /// Signals beyond these wait in the kernel.
 const SIGNALS_MAX: usize = 64;
+const POLL_EVERY: Duration = Duration::from_millis(200);
 
 pub(in crate::cli) async fn run() -> Result<(), Failure> {
     let failed = |error| Failure::Failed(format!("cannot start the process that renews the lock: {error}"));
@@ -36,15 +39,14 @@ pub(in crate::cli) async fn run() -> Result<(), Failure> {
 
 /// Runs the supervisor to its end.
 async fn supervisor_status() -> io::Result<WaitStatus> {
-    // As after `program & exec ratelimiter lock …`.
-    let inherited = descendants(&[]);
-    adopt_orphans()?;
+    let mut descendants = Descendants::follow()?;
     let mut children = signal(SignalKind::child())?;
     let signals = listen()?;
-    // An abstract socket leaves no file behind, and the command does not inherit it.
+    // Unlike a pipe, the command does not inherit it.
     let name = format!("quorate-lock-{:032x}", rand::random::<u128>());
-    let socket = UnixListener::bind(format!("\0{name}"))?;
+    let socket = UnixListener::bind(os().temporary_socket(&name))?;
     let supervisor = start(&name)?;
+    descendants.group = Some(supervisor);
     tokio::spawn(pass_on(signals, socket, supervisor));
     let status = loop {
         match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED)? {
@@ -54,18 +56,24 @@ async fn supervisor_status() -> io::Result<WaitStatus> {
             }
             Some((process, status)) if process == supervisor => break status,
             Some(_) => {}
+            None if descendants.need_polling() => {
+                descendants.list();
+                let _ = tokio::time::timeout(POLL_EVERY, children.recv()).await;
+            }
             None => drop(children.recv().await),
         }
     };
+    // The supervisor removes it, unless it has failed before it connected.
+    let _ = std::fs::remove_file(os().temporary_socket(&name));
     if status.signaled() {
-        kill_orphans(&inherited).await;
+        kill_orphans(descendants).await;
     }
     Ok(status)
 }
 
 /// Starts the supervisor with the arguments of this process.
 fn start(socket: &str) -> io::Result<Pid> {
-    let mut supervisor = Command::new(PROGRAM);
+    let mut supervisor = Command::new(os().own_program()?);
     supervisor.arg0(SUPERVISOR_NAME).args([SUPERVISE, socket]).args(std::env::args_os().skip(2));
     // With a terminal, the command must be in the job that the shell knows: only that may read it, with all programs of
     // a pipeline. Without one it gets a group of its own, so that a signal to this group does not reach it twice.
@@ -77,7 +85,7 @@ fn start(socket: &str) -> io::Result<Pid> {
 
 /// Catches the signals that are passed on. The thread ends with the process.
 fn listen() -> io::Result<Receiver<Received>> {
-    let mut caught = SignalsInfo::<WithRawSiginfo>::new(passed_on().map(Signal::as_raw))?;
+    let mut caught = SignalsInfo::<WithRawSiginfo>::new(passed_on().into_iter().map(Signal::as_raw))?;
     let (sender, signals) = channel(SIGNALS_MAX);
     std::thread::Builder::new().spawn(move || {
         for received in caught.forever().filter_map(|info| Received::new(info.si_signo, info.si_code)) {
@@ -104,10 +112,10 @@ async fn pass_on(mut signals: Receiver<Received>, socket: UnixListener, supervis
 }
 
 /// Ends what a dead supervisor has left behind, because nobody renews its lock.
-async fn kill_orphans(inherited: &[Pid]) {
+async fn kill_orphans(mut descendants: Descendants) {
     loop {
         while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
-        let orphans = descendants(inherited);
+        let orphans = descendants.list();
         if orphans.is_empty() {
             return;
         }

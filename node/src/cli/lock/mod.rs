@@ -35,8 +35,6 @@ pub(super) const HELP: &str = "The lock is held until the command and all proces
 
 /// What `ps` calls the supervisor. With a name of its own it survives `killall -9 ratelimiter`, and can end the job.
 const SUPERVISOR_NAME: &str = "quorate-lock";
-/// This program, even if its file was replaced while it waited for the lock.
-const PROGRAM: &str = "/proc/self/exe";
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct LockArgs {

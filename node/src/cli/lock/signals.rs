@@ -1,15 +1,14 @@
 //! Which signals reach the command, and how the front reports them to the supervisor.
 
-use std::fs;
-
-use rustix::process::{Signal, getpid, getsid};
+use quorate_node_platform::os::os;
+use rustix::process::{Signal, getpid};
 
 use crate::cli::Failure;
 
 /// These ask a job to end, so all of its processes get them.
 pub(super) const ENDING: [Signal; 4] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM];
 /// These mean what the command says. They would kill children that do not expect them.
-const OTHERS: [Signal; 11] = [
+const OTHERS: [Signal; 10] = [
     Signal::USR1,
     Signal::USR2,
     Signal::ALARM,
@@ -19,20 +18,15 @@ const OTHERS: [Signal; 11] = [
     Signal::XCPU,
     Signal::XFSZ,
     Signal::IO,
-    Signal::POWER,
     Signal::WINCH,
 ];
-/// The `si_code` of a signal that no process has sent.
-const SI_KERNEL: i32 = 0x80;
 /// In a byte, beside the number of the signal.
 const FROM_TERMINAL: u8 = 0x80;
 
 /// The signals that are passed on. One that is ignored, as under `nohup`, gets no handler: so it stays ignored, also for
 /// the command.
-pub(super) fn passed_on() -> impl Iterator<Item = Signal> {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    ENDING.into_iter().chain(OTHERS).filter(move |signal| ignored.unwrap_or(0) & (1 << (signal.as_raw() - 1)) == 0)
+pub(super) fn passed_on() -> Vec<Signal> {
+    ENDING.iter().chain(&OTHERS).chain(os().extra_signals()).copied().filter(|signal| !os().ignores(*signal)).collect()
 }
 
 /// A signal that the front has received.
@@ -47,13 +41,7 @@ impl Received {
     /// From the fields of a `siginfo_t`.
     pub(super) fn new(number: i32, code: i32) -> Option<Self> {
         let signal = Signal::from_named_raw(number)?;
-        let is_for_group = || match signal {
-            Signal::INT | Signal::QUIT | Signal::WINCH => true,
-            // A terminal that closes signals only the leader of its session.
-            Signal::HUP => getsid(None) != Ok(getpid()),
-            _ => false,
-        };
-        Some(Self { signal, is_from_terminal: code == SI_KERNEL && is_for_group() })
+        Some(Self { signal, is_from_terminal: os().is_from_terminal(signal, code) })
     }
 
     pub(super) fn to_byte(self) -> u8 {
@@ -90,12 +78,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_signals_of_the_keyboard_have_reached_the_command_already() {
-        for (signal, code, is_from_terminal) in
-            [(Signal::INT, SI_KERNEL, true), (Signal::INT, 0, false), (Signal::ALARM, SI_KERNEL, false)]
-        {
-            let sent = Received::new(signal.as_raw(), code).unwrap().to_byte();
-            assert_eq!(Received::from_byte(sent), Some(Received { signal, is_from_terminal }));
+    fn signal_and_its_origin_fit_into_a_byte() {
+        for (signal, is_from_terminal) in [(Signal::INT, true), (Signal::INT, false), (Signal::ALARM, false)] {
+            let received = Received { signal, is_from_terminal };
+            assert_eq!(Received::from_byte(received.to_byte()), Some(received));
         }
     }
 }

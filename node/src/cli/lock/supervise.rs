@@ -1,5 +1,4 @@
 //! The supervisor: acquires the lock, runs the job, and releases the lock when no process of the job is left.
-//! It adopts all processes of the command, so the job has ended when the supervisor has no child left.
 
 use std::io;
 use std::pin::pin;
@@ -7,6 +6,7 @@ use std::time::Duration;
 
 use quorate_api::Duration as Span;
 use quorate_client::{Client, Error, Lock, LockNotice};
+use quorate_node_platform::os::os;
 use rustix::process::{Pid, Signal, getppid};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::UnixStream;
@@ -96,12 +96,14 @@ fn duration(span: Span) -> Duration {
 
 impl<'a> Supervisor<'a> {
     async fn new(socket: &str, args: &'a LockArgs, ttl: Duration) -> io::Result<Self> {
-        let _ = std::fs::write("/proc/self/comm", SUPERVISOR_NAME);
+        os().set_process_name(SUPERVISOR_NAME);
         // Only what the front passes on counts. The handlers stay.
         for kind in passed_on() {
             drop(signal(SignalKind::from_raw(kind.as_raw()))?);
         }
-        let front = Some(UnixStream::connect(format!("\0{socket}")).await?);
+        let socket = os().temporary_socket(socket);
+        let front = Some(UnixStream::connect(&socket).await?);
+        let _ = std::fs::remove_file(socket);
         Ok(Self { args, ttl, messages: Messages::start()?, front, children: signal(SignalKind::child())? })
     }
 

@@ -13,6 +13,7 @@ use futures::future::{Fuse, FusedFuture as _, FutureExt as _};
 use quorate_api::SET_BYTES_MAX;
 use quorate_node_network::security::ConnectionLimiter;
 use quorate_node_platform::Tokio;
+use quorate_node_platform::os::os;
 use quorate_node_replica::node::{End, Node, on_tokio};
 use quorate_node_replica::peers::travel_time;
 use quorate_node_server::connections::{Bounds, Routes};
@@ -23,6 +24,7 @@ use quorate_node_server::open_files::ConnectionBudget;
 use quorate_node_server::{Listener, resp, rls};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::ports::Ports;
 use super::{Failure, texts};
@@ -50,6 +52,9 @@ use signals::{SignalAction, Signals};
 use start::RunningNode;
 
 pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
+    let no_signals = |error| Failure::Failed(format!("cannot listen for signals: {error}"));
+    // Reading the policies can take seconds. A reload waits for that, while the other signals still end the process.
+    let hang_up = signal(SignalKind::hangup()).map_err(no_signals)?;
     // Private keys are in memory. If the limit cannot be set, there is no better answer than to continue.
     let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
     let settings = Settings::read(args, &Host::find()).map_err(|errors| Failure::Invalid(texts(&errors)))?;
@@ -57,8 +62,7 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     // Reported now, so that the person who starts the node sees invalid files immediately.
     let policies = settings.policies.as_deref().map_or(Ok(None), policy_files::check);
     let policies = policies.map_err(|errors| Failure::Invalid(texts(&errors)))?;
-    let mut signals = Signals::listen(settings.stop_with_stdin)
-        .map_err(|error| Failure::Failed(format!("cannot listen for signals: {error}")))?;
+    let mut signals = Signals::listen(hang_up, settings.stop_with_stdin).map_err(no_signals)?;
     let ports = Ports::bind(&settings.listen).await.map_err(Failure::of)?;
     tracing::info!(
         node = settings.node_name,
@@ -277,7 +281,9 @@ fn restart() -> Failure {
     quorate_logging::flush();
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
-    // Not by its path, where an upgrade may have put another version.
-    let error = Command::new("/proc/self/exe").arg0(name).args(arguments).exec();
+    let error = match os().own_program() {
+        Ok(program) => Command::new(program).arg0(name).args(arguments).exec(),
+        Err(error) => error,
+    };
     Failure::Failed(format!("the node could not restart itself: {error}; start it again"))
 }

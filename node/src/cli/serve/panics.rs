@@ -9,10 +9,7 @@ use std::sync::Arc;
 
 use tokio::sync::SetOnce;
 
-/// The crates whose panics stop the node, as they appear in the paths of their sources: openraft (#1544, ...) and those
-/// of the log.
-const CRATES: [&str; 3] = ["openraft", "raft-log", "chunked-wal"];
-/// Our own part of the log.
+/// The crate of the log, whose panics stop the node like those of openraft.
 const STORAGE: &str = "node/storage/";
 
 /// The first panic in consensus code of this process.
@@ -44,13 +41,11 @@ impl Panics {
     }
 }
 
-/// Whether a source file belongs to [`STORAGE`] or one of [`CRATES`]: `…/openraft-0.10.0/src/core/raft_core.rs`, or without the
+/// Whether a source file belongs to [`STORAGE`] or openraft: `…/openraft-0.10.0/src/core/raft_core.rs`, or without the
 /// version after `cargo vendor`.
 fn is_of_consensus(file: &str) -> bool {
-    let is_one = |folder: &str| {
-        CRATES.iter().any(|name| folder.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('-')))
-    };
-    file.starts_with(STORAGE) || file.split('/').any(is_one)
+    let is_openraft = |folder: &str| folder == "openraft" || folder.starts_with("openraft-");
+    file.starts_with(STORAGE) || file.split('/').any(is_openraft)
 }
 
 #[cfg(test)]
@@ -62,11 +57,7 @@ mod tests {
     #[test]
     fn source_files_of_consensus_are_recognized() {
         let registry = "/home/a/.cargo/registry/src/index.crates.io-1949cf8c6b5b557f";
-        for file in [
-            "openraft-0.10.0-alpha.37/src/replication/mod.rs",
-            "openraft-rt-tokio-0.10.0/src/lib.rs",
-            "raft-log-0.4.6/src/lib.rs",
-        ] {
+        for file in ["openraft-0.10.2/src/replication/mod.rs", "openraft-rt-tokio-0.10.0/src/lib.rs"] {
             assert!(is_of_consensus(&format!("{registry}/{file}")), "{file}");
         }
         assert!(is_of_consensus("/build/vendor/openraft/src/replication/mod.rs"), "vendored");

@@ -27,11 +27,11 @@ pub(super) struct Signals {
 }
 
 impl Signals {
-    pub(super) fn listen(stop_with_stdin: bool) -> io::Result<Self> {
+    pub(super) fn listen(hang_up: Signal, stop_with_stdin: bool) -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
-            hang_up: signal(SignalKind::hangup())?,
+            hang_up,
             stdin: if stop_with_stdin { spawn_blocking(read_stdin).fuse() } else { Fuse::terminated() },
         })
     }

@@ -192,7 +192,7 @@ mod tests {
     #[tokio::test]
     async fn saved_address_is_used_only_while_this_host_has_it() {
         // No resolver is asked for a name with a NUL.
-        for (saved, expected) in [("127.0.0.2:1", Some("127.0.0.2")), ("203.0.113.1:1", None)] {
+        for (saved, expected) in [("127.0.0.1:1", Some("127.0.0.1")), ("203.0.113.1:1", None)] {
             let names = NameCache::new([("gone\0:1".to_owned(), vec![saved.parse().unwrap()])].into());
             let found = resolve("gone\0", "0.0.0.0:1".parse().unwrap(), &names).await;
             assert_eq!(found.ok(), expected.map(|ip| ip.parse().unwrap()));

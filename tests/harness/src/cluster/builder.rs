@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
 
 use super::host_lock::{HostLock, Share};
-use super::{Cluster, Node};
+use super::{Cluster, Node, PORTABLE};
 
 /// A /24 of loopback addresses for one cluster. A listener on one of its addresses reserves it.
 pub(super) struct Subnet {
@@ -34,9 +34,10 @@ impl Subnet {
     }
 }
 
-/// A port range on `::1` for each of three nodes. `::1` is the only IPv6 address that every host has. A listener
+/// A port range for each of three nodes on `127.0.0.1` or `::1`, the only addresses that every host has. A listener
 /// reserves the ranges.
 pub(super) struct PortRange {
+    address: IpAddr,
     offset: u16,
     _claim: TcpListener,
 }
@@ -44,15 +45,15 @@ pub(super) struct PortRange {
 impl PortRange {
     const NODES: u8 = 3;
 
-    fn claim() -> Self {
+    fn claim(address: IpAddr) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         loop {
             let number = std::process::id().wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 29;
             // The offset stays below 100, the distance between two ports of a node, and above the ports of tests with
             // fixed ports.
             let offset = u16::try_from(number).expect("below 29") * u16::from(Self::NODES) + 10;
-            if let Ok(claim) = TcpListener::bind((Ipv6Addr::LOCALHOST, 21800 + offset)) {
-                return Self { offset, _claim: claim };
+            if let Ok(claim) = TcpListener::bind((address, 21800 + offset)) {
+                return Self { address, offset, _claim: claim };
             }
         }
     }
@@ -60,16 +61,16 @@ impl PortRange {
 
 pub(super) enum Addresses {
     Subnet(Subnet),
-    Ipv6Ports(PortRange),
+    Ports(PortRange),
 }
 
 impl Addresses {
     fn location(&self, host: u8, launcher: Vec<String>) -> NodeLocation {
         match self {
             Self::Subnet(subnet) => NodeLocation { address: subnet.address(host).into(), port_offset: 0, launcher },
-            Self::Ipv6Ports(ports) => {
+            Self::Ports(ports) => {
                 let port_offset = ports.offset + u16::from(host) - 1;
-                NodeLocation { address: Ipv6Addr::LOCALHOST.into(), port_offset, launcher }
+                NodeLocation { address: ports.address, port_offset, launcher }
             }
         }
     }
@@ -94,7 +95,7 @@ pub struct ClusterBuilder {
     contacts: Option<u8>,
     /// `None` for a second cluster in one test. Taking the lock again could deadlock with a test that waits for it.
     share: Option<Share>,
-    on_ipv6: bool,
+    one_address: Option<IpAddr>,
     has_redis: bool,
     settings: Vec<(String, String)>,
 }
@@ -111,7 +112,7 @@ impl ClusterBuilder {
             program,
             contacts: None,
             share: Some(Share::Small),
-            on_ipv6: false,
+            one_address: None,
             has_redis: false,
             settings,
         }
@@ -140,9 +141,19 @@ impl ClusterBuilder {
     }
 
     /// Runs all nodes on `::1`, each on its own ports.
-    pub fn on_ipv6(mut self) -> Self {
-        assert!(self.nodes <= PortRange::NODES, "::1 has ports for {} nodes", PortRange::NODES);
-        self.on_ipv6 = true;
+    pub fn on_ipv6(self) -> Self {
+        self.on_one_address(Ipv6Addr::LOCALHOST.into())
+    }
+
+    /// Runs all nodes as on a Mac: on `127.0.0.1`, with 256 open files, and without the code for Linux.
+    pub fn portable(self) -> Self {
+        let launcher = ["/bin/sh", "-c", r#"ulimit -n 256 && exec "$0""#];
+        self.on_one_address(Ipv4Addr::LOCALHOST.into()).launched_with(&launcher).set(PORTABLE, "1")
+    }
+
+    fn on_one_address(mut self, address: IpAddr) -> Self {
+        assert!(self.nodes <= PortRange::NODES, "{address} has ports for {} nodes", PortRange::NODES);
+        self.one_address = Some(address);
         self
     }
 
@@ -188,8 +199,10 @@ impl ClusterBuilder {
             Some(share) => Some(HostLock::acquire(share, self.nodes).await),
             None => None,
         };
-        let addresses =
-            if self.on_ipv6 { Addresses::Ipv6Ports(PortRange::claim()) } else { Addresses::Subnet(Subnet::claim()) };
+        let addresses = match self.one_address {
+            Some(address) => Addresses::Ports(PortRange::claim(address)),
+            None => Addresses::Subnet(Subnet::claim()),
+        };
         let dir = tempfile::Builder::new().prefix("quorate-").tempdir().expect("a temporary folder");
         let default = |host| addresses.location(host, self.launcher.clone());
         let location = |host: u8| self.locations.get(usize::from(host) - 1).cloned().unwrap_or_else(|| default(host));

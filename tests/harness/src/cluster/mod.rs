@@ -41,6 +41,9 @@ pub const REDIS_PORT: u16 = 20601;
 pub const RAFT_PORT: u16 = 21001;
 pub const GOSSIP_PORT: u16 = 21011;
 
+/// With this variable, the tests' build of the program runs its portable code on Linux too.
+pub const PORTABLE: &str = "QUORATE_TEST_PORTABLE";
+
 /// The default deadline for something that takes milliseconds to seconds on an idle host. Only a failing test waits
 /// this long.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -124,7 +127,7 @@ impl Cluster {
         assert!(usize::from(host) > self.nodes.len() && host < 254, "127.x.y.{host} belongs to a node");
         match &self.addresses {
             Addresses::Subnet(subnet) => subnet.address(host),
-            Addresses::Ipv6Ports(_) => panic!("a cluster on ::1 has no spare address"),
+            Addresses::Ports(_) => panic!("a cluster on one address has no spare one"),
         }
     }
 

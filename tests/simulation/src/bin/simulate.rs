@@ -1,7 +1,7 @@
 //! Runs seeds of the simulator. With a single seed it prints all events, and also the nodes' logs if `RUST_LOG` is set.
 
 use clap::Parser;
-use openraft_rt_sim::SimInstant;
+use quorate_node_platform::testing::SimInstant;
 use quorate_simulation::campaign::campaign;
 use quorate_simulation::run::{self, Report};
 use tracing_subscriber::fmt::format::Writer;
@@ -11,7 +11,7 @@ use tracing_subscriber::fmt::time::FormatTime;
 #[derive(Parser)]
 struct Options {
     /// How many seeds. A single one prints all its events.
-    #[arg(long, default_value_t = 500)]
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
     /// The first one.
     #[arg(long, default_value_t = 0)]

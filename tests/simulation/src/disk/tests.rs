@@ -1,6 +1,6 @@
 use openraft_rt::AsyncRuntime as _;
-use openraft_rt_sim::SimRuntime;
 use quorate_node_platform::ClusterId;
+use quorate_node_platform::testing::SimRuntime;
 use quorate_node_storage::Vote;
 
 use super::*;

@@ -38,7 +38,6 @@ pub fn revealing(bug: Bug) -> (Scenario, &'static str) {
         Bug::AcknowledgeBeforeFlush => (disks::power_loss_while_flushes_stall, "where another node had applied"),
         Bug::EmptyDiskOldId => (disks::only_surviving_copy_is_lost, "where another node had applied"),
         Bug::ReadWithoutBarrier => (requests::read_from_a_former_leader, "an earlier response reported"),
-        Bug::ReadConfirmedByOldAnswers => (requests::old_answers_reach_a_former_leader, "an earlier response reported"),
         Bug::ReopenedSession => (requests::late_copy_of_an_ended_session, "was sent again and had another outcome"),
         Bug::ForgottenAnswer => (requests::retry_through_another_node, "hits admitted in the log, but clients know"),
         Bug::RefundIntoNextWindow => (requests::settlement_in_the_next_window, "so 0 go back"),

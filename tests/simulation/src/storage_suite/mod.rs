@@ -146,8 +146,8 @@ async fn flushes_are_all_reported(store: &dyn LogStore) {
 #[cfg(test)]
 mod tests {
     use openraft_rt::AsyncRuntime as _;
-    use openraft_rt_sim::SimRuntime;
     use quorate_node_platform::Tokio;
+    use quorate_node_platform::testing::SimRuntime;
     use quorate_node_storage::{FileLog, FileSnapshotStore};
     use tempfile::TempDir;
 

@@ -141,8 +141,14 @@ fn read_without_confirmed_leadership_is_caught() {
 }
 
 #[test]
-fn read_confirmed_by_answers_from_before_it_is_caught() {
-    assert_caught(Bug::ReadConfirmedByOldAnswers);
+fn answers_from_before_a_read_do_not_confirm_it() {
+    let scenario = scenarios::requests::old_answers_reach_a_former_leader;
+    for seed in scenario_seeds() {
+        let report = scenario(seed, None);
+        assert!(report.violation.is_none(), "{report}");
+        let report = scenario(seed, Some(Bug::ReadWithoutBarrier));
+        assert!(report.violation.as_ref().is_some_and(|it| it.contains("an earlier response reported")), "{report}");
+    }
 }
 
 #[test]

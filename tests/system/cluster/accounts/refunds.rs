@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use prost::Message;
 use quorate_harness::accounts::{account_policy, periods};
 use quorate_harness::client::check_body;
 use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT, eventually, pause};
@@ -14,7 +13,6 @@ use serde_json::{Value, json};
 use super::{monthly, post};
 use crate::slow_nodes::{self, delay_flushes};
 
-const PROCESS: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 const REFUNDED: &str = "quorate_refunded_denials_total";
 const LIMIT: u64 = 1_000_000;
 /// Longer than each deadline in its test.
@@ -37,17 +35,6 @@ async fn billed(node: &Node, client: &str) -> u64 {
     account.iter().map(|period| period.used + period.reserved).sum()
 }
 
-/// A length-delimited field of a short protobuf message.
-fn field(number: u8, content: &[u8]) -> Vec<u8> {
-    [&[(number << 3) | 2, u8::try_from(content.len()).unwrap()], content].concat()
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct ProcessingResponse {
-    #[prost(bytes = "vec", optional, tag = "7")]
-    immediate_response: Option<Vec<u8>>,
-}
-
 #[derive(Clone, Copy, Debug)]
 enum Gateway {
     RateLimitService,
@@ -68,11 +55,7 @@ impl Gateway {
                 assert!(call.await.ok().is_none_or(|response| response.overall_code == OVER_LIMIT));
             }
             Self::ExternalProcessing(binding) => {
-                let header = field(1, &[field(1, b"x-client-id"), field(3, b"a")].concat());
-                let request_headers = field(2, &field(1, &header));
-                let response = grpc.call(PROCESS, &[("x-quorate-binding", binding)], &request_headers).await.unwrap();
-                let denial = ProcessingResponse::decode(response.body).unwrap().immediate_response.unwrap();
-                let text = String::from_utf8_lossy(&denial);
+                let text = grpc.process_headers(binding, "a").await.unwrap();
                 assert!(text.contains("unavailable"), "{text}");
             }
         }

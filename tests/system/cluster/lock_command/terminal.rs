@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use quorate_harness::cluster::{TIMEOUT, eventually};
+use quorate_harness::cluster::{PORTABLE, TIMEOUT, eventually};
 use rustix::process::Pid;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Child;
@@ -62,11 +62,16 @@ async fn ctrl_c_ends_the_command_and_the_script_around_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ctrl_c_reaches_the_command_once_and_a_closed_terminal_ends_it() {
+    ctrl_c_and_close("").await;
+    ctrl_c_and_close(&format!("{PORTABLE}=1")).await;
+}
+
+async fn ctrl_c_and_close(variables: &str) {
     let scene = Scene::new(1).await;
     scene.script("job", "trap 'echo INT >>got' INT; trap 'cp got all' USR1; echo $$ >command; await never");
     scene.script("all-of-it", "echo $$ >program; exec ratelimiter lock --server $SERVERS job -- sh job");
     let mut terminal = Terminal::open(&scene);
-    terminal.press("exec sh all-of-it\n").await;
+    terminal.press(&format!("exec env {variables} sh all-of-it\n")).await;
     let (command, program) = (scene.process("command").await, scene.process("program").await);
     terminal.press("\x03").await;
     scene.written("got").await;

@@ -4,6 +4,7 @@
 mod log;
 mod neighbours;
 mod operator;
+mod start;
 
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};

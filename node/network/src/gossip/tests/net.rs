@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt as _};
 use openraft_rt::{AsyncRuntime as _, Instant as _};
-use openraft_rt_sim::SimRuntime;
 use parking_lot::Mutex;
 use quorate_node_platform::Platform;
+use quorate_node_platform::testing::SimRuntime;
 use tokio::sync::mpsc;
 
 use super::super::*;
@@ -77,7 +77,7 @@ impl TestNetwork {
 
 /// Virtual time since the start.
 pub fn now() -> Duration {
-    openraft_rt_sim::SimInstant::now().elapsed_since_start()
+    quorate_node_platform::testing::SimInstant::now().elapsed_since_start()
 }
 
 pub struct Port {

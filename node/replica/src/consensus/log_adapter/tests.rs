@@ -9,7 +9,7 @@ type Adapter = LogAdapter<Tokio>;
 
 /// An in-memory store without checks, so that a test can make it return invalid `records`.
 #[derive(Default)]
-struct FakeLog {
+pub(in crate::consensus) struct FakeLog {
     state: Mutex<LogState>,
     records: Mutex<Vec<Record>>,
     /// The error of each flush.
@@ -120,7 +120,7 @@ async fn entries_out_of_order_are_neither_appended_nor_returned() {
 }
 
 #[tokio::test]
-async fn read_for_replication_is_limited_in_bytes_and_skips_nothing() {
+async fn read_for_replication_is_limited_in_bytes() {
     let (_, mut adapter) = adapter(FakeLog::default());
     let large = APPEND_BYTES / 2;
     let entries = (5..10).map(|index| entry(1, index, large)).collect();
@@ -128,17 +128,22 @@ async fn read_for_replication_is_limited_in_bytes_and_skips_nothing() {
     assert_eq!(indexes(&adapter.limited_get_log_entries(5, 10).await.unwrap()), [5, 6]);
     assert_eq!(indexes(&adapter.limited_get_log_entries(9, 10).await.unwrap()), [9]);
     assert!(adapter.limited_get_log_entries(7, 7).await.unwrap().is_empty());
-    assert!(adapter.limited_get_log_entries(4, 10).await.unwrap().is_empty(), "record 4 does not exist");
 }
 
 #[tokio::test]
-async fn stream_reads_the_log_in_pieces_until_its_end() {
+async fn backlog_is_read_in_pieces_and_only_the_first_stays_in_memory() {
     let (fake, mut adapter) = adapter(FakeLog::default());
     let entries: Vec<Entry> = (0..5).map(|index| entry(1, index, APPEND_BYTES / 2)).collect();
     append(&mut adapter, entries.clone()).await.unwrap();
     let streamed: Vec<Entry> = adapter.entries_stream(0..99).await.try_collect().await.unwrap();
-    assert_eq!(streamed, entries);
     assert_eq!(*fake.reads.lock(), [0..99, 2..99, 4..99, 5..99]);
+    assert_eq!(streamed[..2], entries[..2]);
+    assert_eq!(streamed[2..], [2, 3, 4].map(|index| entry(1, index, 0)));
+    let applied: Vec<Entry> = streamed.into_iter().map(|entry| with_proposal(&*fake, entry).unwrap()).collect();
+    assert_eq!(applied, entries);
+    for gone in [entry(2, 4, 0), entry(1, 5, 0)] {
+        assert!(with_proposal(&*fake, gone).unwrap_err().to_string().contains("was deleted before it was applied"));
+    }
 }
 
 #[tokio::test]

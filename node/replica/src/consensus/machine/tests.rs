@@ -5,6 +5,7 @@ use quorate_node_platform::Tokio;
 use quorate_node_storage::FileSnapshotStore;
 
 use super::*;
+use crate::consensus::log_adapter::tests::FakeLog;
 
 #[allow(clippy::unnecessary_wraps, reason = "openraft's positions may be none")]
 fn at(index: u64) -> Option<RaftLogId> {
@@ -23,7 +24,7 @@ fn builder(machine: &Machine<Tokio>, index: u64) -> Builder<Tokio> {
 
 async fn open(folder: &std::path::Path) -> Machine<Tokio> {
     let store = Arc::new(FileSnapshotStore::open(folder).unwrap());
-    Machine::open(store, Arc::default(), 16).await.unwrap()
+    Machine::open(Arc::new(FakeLog::default()), store, Arc::default(), 16).await.unwrap()
 }
 
 async fn current(machine: &mut Machine<Tokio>) -> Option<RaftLogId> {

@@ -1,12 +1,19 @@
 //! Virtual time for tests: a platform that has it, and a wall clock for [`Tokio`](crate::Tokio) with paused time.
+#![allow(clippy::expect_used, reason = "only tests run it, and a panic fails them")]
+
+mod executor;
+mod runtime;
+mod time;
+mod watch;
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use openraft_rt::AsyncRuntime as _;
-use openraft_rt_sim::SimRuntime;
 use tokio::time::Instant;
 
+pub use self::runtime::SimRuntime;
+pub use self::time::SimInstant;
 use crate::Platform;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
