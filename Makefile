@@ -13,7 +13,7 @@ SECONDS ?= 3
 # "--clusters 10 --policies 500".
 SIZES ?=
 # The release of its part previous. tests/bench/src/previous.rs and the part's template name it too.
-BENCH_PREVIOUS = 0.4.0
+BENCH_PREVIOUS = 0.5.0
 
 # How long each parser is fuzzed, and which; all of them unless named.
 FUZZ ?= 600s
@@ -24,10 +24,10 @@ TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 .PHONY: help build run dist images test test-faults test-doors test-python test-go test-typescript test-clients \
 	test-first-run test-dist fuzz simulate audit bench bench-durations generate kubernetes-up kubernetes-down test-alerts \
 	test-page test-upgrade test-kubernetes smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway \
-	test-model-server docs check lint verify advisories instructions fix
+	test-model-server test-all test-compose test-platforms test-library-apis docs check lint verify advisories instructions fix
 
 help: ## List all targets
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-20s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## Build the optimized node as ./ratelimiter
 	$(CARGO) build --locked --release --package quorate-node
@@ -47,8 +47,20 @@ images: ## Build the images of node and operator below target/images, for docker
 	$(CARGO) build --locked --release --package quorate-node --package quorate-operator
 	images/build
 
-test: ## Run all tests that need only Rust and a C compiler: units, properties, the simulation, the auditor, clusters of processes
+test: ## Test the node: units, properties, and real clusters for each protocol and for failover; needs only Rust and a C compiler
 	CARGO="$(CARGO)" tests/test.sh
+
+test-all: test ## The same, and on Linux the operator, the reference model, the simulation, the auditor and all other clusters
+	CARGO="$(CARGO)" tests/test-all.sh
+
+test-compose: ## Test compose.yaml on a Docker engine of its own; needs root
+	CARGO="$(CARGO)" tests/compose/run
+
+test-platforms: ## Type-check the node, the plugin and the tests of `make test` for macOS and for Linux on arm64
+	CARGO="$(CARGO)" tests/platforms.sh
+
+test-library-apis: ## Compare the APIs of the Go, Python and Rust clients with the previous release
+	CARGO="$(CARGO)" tests/library-apis.sh
 
 fuzz: ## Fuzz every parser for ten minutes each; for less: make fuzz PARSERS="frame batch" FUZZ=60s
 	CARGO="$(CARGO)" tests/fuzz.sh $(FUZZ) $(PARSERS)
@@ -103,6 +115,7 @@ simulate: ## Run only the simulation: make simulate SEEDS=1000 FIRST=5000; LARGE
 	$(TARGET)/debug/simulate --seeds $(SEEDS) --first $(FIRST) $(if $(LARGE),--large)
 
 audit: ## Run only the auditor, which checks accounts from the customer's side: make audit YEARS=1000 FIRST=5000
+	$(CARGO) test --locked --workspace --lib customers_have_nothing_to_dispute -- --list | grep ': test$$'
 	FIRST=$(FIRST) $(CARGO) test --locked --workspace --lib customers_have_nothing_to_dispute
 
 generate: ## Generate the manifests, OpenAPI and the reference pages from the code and the chart

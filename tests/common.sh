@@ -3,7 +3,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 cargo=${CARGO:-cargo}
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+mkdir -p "${CARGO_TARGET_DIR:-target}"
+target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd -P)
 # What tests/tools.sh installs.
 PATH=$target/tools/bin:$PATH
 
@@ -13,11 +14,28 @@ programs=(--bin ratelimiter --bin quorate-operator --bin kubectl-quorate)
 # whatever is built, so it is compiled once.
 build() { "$cargo" build --locked --workspace "$@"; }
 
-# test_program NAME: builds the programs and a test target, and prints the path of the latter. Unlike `cargo test`, it can
-# be started while another build has locked the target directory.
+# test_program NAME [ARGUMENT…]: builds the programs and a test target, and prints the path of the latter. Unlike `cargo test`, it can
+# be started while another build has locked the target directory. Fails if the program would run no test with these arguments.
 test_program() {
-  build "${programs[@]}" --test "$1" --message-format json-render-diagnostics |
-    sed -n 's/.*"kind":\["test"\].*"executable":"\([^"]*\)".*/\1/p' | grep .
+  local program
+  program=$(build "${programs[@]}" --test "$1" --message-format json-render-diagnostics |
+    sed -n 's/.*"kind":\["test"\].*"executable":"\([^"]*\)".*/\1/p' | grep .) || return
+  selects_tests "$program" "${@:2}" || { echo "no test of $1 matches: ${*:2}" >&2 && return 1; }
+  echo "$program"
+}
+
+# selects_tests PROGRAM [ARGUMENT…]: whether a test would run. Rust's test programs succeed if none does.
+selects_tests() {
+  local listed ignored=
+  listed=$("$@" --list | grep ': test$') || return
+  [[ $* == *-ignored* ]] || ignored=$("$@" --list --ignored | grep ': test$') || true
+  [[ $listed != "$ignored" ]]
+}
+
+# run_tests_of NAME [ARGUMENT…]: builds and runs a test target.
+run_tests_of() {
+  local program
+  program=$(test_program "$@") && "$program" "${@:2}"
 }
 
 need_root() {

@@ -4,7 +4,7 @@
 source "$(dirname "$0")/common.sh"
 
 tests/tools.sh doors page
-tests=$(test_program doors)
+tests=$(test_program doors "$@")
 bin=$target/tools/bin
 export PYTHONPATH=$target/tools/model-sdks TRANSFORMERS_BIN=$bin/transformers
 CHROMIUM_BIN=$(command -v chromium)

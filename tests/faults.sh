@@ -6,5 +6,5 @@ source "$(dirname "$0")/common.sh"
 
 need_root
 tests/tools.sh faults seaweedfs
-tests=$(test_program faults)
+tests=$(test_program faults "$@")
 isolated "$tests" --test-threads 32 "$@"

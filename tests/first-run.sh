@@ -6,7 +6,7 @@ source "$(dirname "$0")/common.sh"
 
 need_root
 tests/tools.sh faults
-tests=$(test_program first_run)
+tests=$(test_program first_run "$@")
 context=$target/docker-context
 rm -rf "$context"
 tests/docker-context.sh "$context"

@@ -4,5 +4,5 @@
 source "$(dirname "$0")/common.sh"
 
 tests/tools.sh periods
-tests=$(test_program periods)
+tests=$(test_program periods "$@")
 PYTHONPATH=$target/tools/tzdata "$tests" "$@"

@@ -6,5 +6,5 @@ source "$(dirname "$0")/common.sh"
 tests/tools.sh redis
 # Compiling envoyproxy/ratelimit takes longer than all the tests.
 [[ $* == *"--skip ratelimit::"* ]] || tests/tools.sh doors ratelimit
-tests=$(test_program redis)
+tests=$(test_program redis "$@")
 ENVOY_BIN=$target/tools/bin/envoy exec "$tests" --test-threads 8 "$@"

@@ -1,41 +1,18 @@
 #!/usr/bin/env bash
-# Runs all tests that need only Rust and a C compiler. The clusters of processes mostly wait, so everything else is
-# compiled meanwhile, and the longest tests that only compute run meanwhile too.
+# `make test`: the unit and property tests of the node, and the clusters of tests/basics.
+# It also runs on macOS, so this script and those that it uses need only Bash 3.2 and POSIX tools.
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
-# A developer's own wrapper, such as sccache, stays in use.
-export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/tests/rustc-wrapper.sh}
-# A quarter of proptest's default. The nightly run tries more.
-export PROPTEST_CASES=${PROPTEST_CASES:-64}
+# shellcheck source=units.sh
+source tests/units.sh
 
-echo "== building the programs and the tests of clusters"
-clusters=$(test_program cluster)
-
-# Test programs that wait for no real time, so that they pass at the lowest priority.
-computing=(admission seeds world)
-computed=$(mktemp)
-trap 'rm -f "$computed"' EXIT
-
-echo "== testing clusters of processes; meanwhile building the other tests, and running ${computing[*]}"
-# Bash runs a trap only while it waits for a process in the background.
-(
-  trap 'kill $!' TERM
-  nice -n 19 "$cargo" test --locked --workspace --no-run --quiet &
-  wait $!
-  nice -n 19 "$cargo" test --locked --workspace --no-fail-fast "${computing[@]/#/--test=}" >"$computed" 2>&1 &
-  wait $!
-) &
-meanwhile=$!
-trap 'kill "$meanwhile" 2>/dev/null' INT TERM
+echo "== building the node and its tests"
+build --bin ratelimiter --test basics
 status=0
-# Each test gets a thread at once. They limit the number of clusters themselves; see harness/src/cluster/host_lock.rs.
-"$clusters" --test-threads 256 || status=$?
-echo "== waiting for the build of the other tests, and for ${computing[*]}"
-wait "$meanwhile" || status=$?
-cat "$computed"
+# Nothing of quorate-system-tests is built. With it, each library has the same features as with `--workspace`.
+"$cargo" test --locked --no-fail-fast "${node_packages[@]/#/--package=}" --package quorate-system-tests --lib || status=$?
 
-echo "== testing the other units and properties"
-# Cargo cannot leave out a test program, so a runner skips those that have run.
-runner="[[ ' ${computing[*]} ' == *\" \$(basename \"\${0%-*}\") \"* ]] || exec \"\$0\" \"\$@\""
-"$cargo" test --locked --workspace --no-fail-fast --config "target.'cfg(all())'.runner=['bash', '-c', '''$runner''']" || status=$?
+echo "== testing real clusters"
+"$cargo" test --locked --workspace --test basics -- --test-threads 4 || status=$?
+((status)) || echo "== passed; on Linux, 'make test-all' adds the operator, the simulation and more clusters"
 exit "$status"

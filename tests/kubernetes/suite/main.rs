@@ -174,7 +174,7 @@ fn main() -> ExitCode {
     let runtime: &Runtime = Box::leak(Box::new(Runtime::new().expect("threads")));
     let lab: &Lab = Box::leak(Box::new(runtime.block_on(Lab::connect())));
     let runs_nightly = is_nightly() || arguments.filter.is_some();
-    let mut result = ExitCode::SUCCESS;
+    let (mut passed, mut failed) = (0, 0);
     for (scenarios, threads) in phases {
         let trials = scenarios.iter().map(|scenario| {
             let is_skipped = !lab.is_own && !scenario.needs.is_empty();
@@ -185,11 +185,14 @@ fn main() -> ExitCode {
             Trial::test(scenario.name, || run(runtime, lab, scenario)).with_ignored_flag(is_skipped || is_left_out)
         });
         arguments.test_threads = Some(threads);
-        if libtest_mimic::run(&arguments, trials.collect()).has_failed() {
-            result = ExitCode::FAILURE;
-        }
+        let conclusion = libtest_mimic::run(&arguments, trials.collect());
+        passed += conclusion.num_passed;
+        failed += conclusion.num_failed;
     }
-    result
+    if passed + failed == 0 {
+        eprintln!("no scenario matches the arguments; --list shows their names");
+    }
+    if passed > 0 && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn run(runtime: &Runtime, lab: &Lab, scenario: &Scenario) -> Result<(), Failed> {
