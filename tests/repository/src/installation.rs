@@ -145,7 +145,7 @@ fn compose_file_matches_dockerfile_and_nginx() {
         assert_eq!(limiter["environment"]["NODE_ID"], Value::from(name));
         let contacts = limiter["environment"]["CLUSTERS"].as_str().unwrap();
         assert!(contacts.contains(&format!("{name}:50011")), "{contacts}");
-        assert!(nginx.contains(&format!("server {name}:20001;")), "nginx must forward requests to {name}");
+        assert!(nginx.contains(&format!("server {name}:20001 ")), "nginx must forward requests to {name}");
         assert!(prometheus.contains(&format!("\"{name}:20301\"")), "Prometheus must scrape {name}");
     }
     let services = value["services"].as_mapping().unwrap().values();
