@@ -10,7 +10,8 @@
 # which needs no credentials here, and 50001 to 50003 and 50011 to 50013 for other nodes.
 #
 # Each node's data is in a volume of its own and outlives the containers; `docker compose down --volumes` deletes it.
-name: quorate
+#
+# This file also works with docker-compose 1.29, which rejects newer fields such as `name` and `start_interval`.
 
 x-limiter: &limiter
   image: quorate/ratelimiter:0.6.0
@@ -25,7 +26,6 @@ x-limiter: &limiter
     timeout: 3s
     retries: 3
     start_period: 20s
-    start_interval: 1s
 
 x-environment: &environment
   CLUSTERS: limiter-1:50011,limiter-2:50011,limiter-3:50011
