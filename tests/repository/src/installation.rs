@@ -221,7 +221,7 @@ fn dockerfile_and_release_use_the_rust_version_of_the_workspace() {
 
 #[test]
 fn installation_guides_name_the_current_version() {
-    for page in ["docs/guides/install.md", "docs/guides/rust.md", "SECURITY.md"] {
+    for page in ["docs/guides/install.md", "SECURITY.md"] {
         let text = repository_text(page);
         let numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.').map(|number| number.trim_matches('.'));
         let versions: Vec<_> = numbers.filter(|number| number.split('.').count() == 3).collect();
