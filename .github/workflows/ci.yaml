@@ -3,6 +3,8 @@ name: CI
 on:
   push: {branches: [main]}
   pull_request:
+  # A release waits for these jobs.
+  workflow_call:
 permissions: {contents: read}
 
 jobs:
@@ -24,3 +26,21 @@ jobs:
       with: {micromamba-binary-path: /usr/local/bin/micromamba}
     # The tests of faults, gateways and Kubernetes need root.
     - run: sudo --preserve-env=PATH,HOME,CI .ci/run
+
+  arm64:
+    strategy:
+      fail-fast: false
+      matrix: {runner: [macos-15, ubuntu-24.04-arm]}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    steps:
+    - uses: actions/checkout@v5
+    - run: rustup toolchain install 1.95.0 --profile minimal && rustup default 1.95.0
+    # A terminal on macOS allows 256 open files, and a runner more.
+    - run: ulimit -Sn 256 && release/first-decision make run
+    - run: ulimit -Sn 256 && make test
+    - name: Install and run the plugin
+      run: |
+        cargo install --locked --debug --path kubectl
+        kubectl-quorate --version
+        kubectl-quorate completion
