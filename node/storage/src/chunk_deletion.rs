@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use super::log_codec::chunk_path;
+use super::layout::chunk_path;
 
 /// How much is freed at a time, in bytes, and the pause after it.
 const STEP_BYTES: u64 = 4 << 20;

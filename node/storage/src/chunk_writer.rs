@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use super::log_codec::chunk_path;
+use super::layout::chunk_path;
 
 /// How many zeros are written ahead.
 const PADDING_BYTES: usize = 64 << 10;

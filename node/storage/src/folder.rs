@@ -12,12 +12,18 @@ use super::file_identity::{self, FileIdentityStore};
 use super::file_log::{FileLog, chunk_bytes_max};
 use super::file_snapshot::FileSnapshotStore;
 use super::folder_watch::FolderWatch;
+use super::layout::{LOCK_FILE, LOG_FOLDER};
 use super::log_tail::read_log;
 use super::replace_file::sync_folder_of;
-use super::{Disk, LogState, LogStore};
+use super::{IdentityStore, LogState, LogStore, SnapshotStore, Volume};
 
-const LOCK_FILE: &str = "LOCK";
-pub(super) const LOG_FOLDER: &str = "log";
+#[derive(Clone)]
+pub struct Disk {
+    pub volume: Arc<dyn Volume>,
+    pub log: Arc<dyn LogStore>,
+    pub snapshots: Arc<dyn SnapshotStore>,
+    pub identity: Arc<dyn IdentityStore>,
+}
 
 /// Reserves a data folder for this process until it is dropped.
 #[derive(Debug)]

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::error::OpenError;
-use super::folder::LOG_FOLDER;
-use super::log_tail::chunk_files;
+use super::layout::{LOG_FOLDER, chunk_files};
 use super::{file_identity, file_snapshot, flushed_mark};
 
 /// The data folder no longer has what the node has written.

@@ -28,6 +28,7 @@ mod flushes;
 mod folder;
 mod folder_watch;
 mod identity;
+mod layout;
 mod log_codec;
 mod log_content;
 mod log_index;
@@ -45,7 +46,7 @@ pub use file_identity::FileIdentityStore;
 pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
 pub use flushes::FLUSH_SECONDS;
-pub use folder::{DirectoryLock, lock_for_reading};
+pub use folder::{DirectoryLock, Disk, lock_for_reading};
 pub use folder_watch::DataLoss;
 pub use identity::{AlreadyInCluster, Identity, Promise};
 pub use read_only::{LogCopy, LogCopyError, read_identity, read_snapshots};
@@ -230,14 +231,6 @@ pub trait Volume: Send + Sync + 'static {
     fn loss(&self) -> Option<DataLoss> {
         None
     }
-}
-
-#[derive(Clone)]
-pub struct Disk {
-    pub volume: Arc<dyn Volume>,
-    pub log: Arc<dyn LogStore>,
-    pub snapshots: Arc<dyn SnapshotStore>,
-    pub identity: Arc<dyn IdentityStore>,
 }
 
 #[cfg(test)]

@@ -2,12 +2,10 @@
 
 use std::cmp::Ordering;
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
 use std::sync::mpsc::SyncSender;
 
 use bytes::Bytes;
 use raft_log::RaftLogRecord;
-use raft_log::chunked_wal::{ChunkId, Config};
 use raft_log::codeq::{Decode, Encode};
 
 use super::{LogId, LogState, Vote, invalid};
@@ -20,11 +18,6 @@ pub(super) const PAYLOAD_BYTES_MAX: usize = 16 << 20;
 const CHECKPOINT_VERSION: u8 = 1;
 
 pub(super) type LogRecord = RaftLogRecord<Kinds>;
-
-/// The file that begins at this offset of the whole log.
-pub(super) fn chunk_path(folder: &Path, start: u64) -> PathBuf {
-    folder.join(Config::chunk_file_name(ChunkId(start)))
-}
 
 /// The record with the whole state. `raft-log` has no constructor for it, so it is decoded from its fields.
 pub(super) fn checkpoint(state: LogState, owner: Option<Owner>) -> io::Result<LogRecord> {

@@ -10,7 +10,8 @@ use std::path::Path;
 use raft_log::RaftLogAction;
 use raft_log::codeq::Decode as _;
 
-use super::log_codec::{LogRecord, Payload, chunk_path};
+use super::layout::chunk_path;
+use super::log_codec::{LogRecord, Payload};
 use super::log_index::{Found, LogIndex, Place};
 use super::log_replay::Replay;
 use super::{LogId, Record, invalid};

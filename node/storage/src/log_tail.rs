@@ -9,14 +9,14 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use raft_log::chunked_wal::Config;
 use raft_log::codeq::Decode;
 
 use super::LogState;
 use super::error::OpenError;
 use super::flushed_mark::FlushedMark;
+use super::layout::{ChunkFile, chunk_files};
 use super::log_codec::LogRecord;
 use super::log_content::{LogContent, next_index};
 use super::log_index::Place;
@@ -31,13 +31,6 @@ pub(super) struct ReadLog {
     pub content: LogContent,
     /// What was cut off, without the padding.
     pub torn_bytes: u64,
-}
-
-#[derive(Debug)]
-pub(super) struct ChunkFile {
-    pub path: PathBuf,
-    /// The offset in the whole log at which the file begins, taken from its name.
-    pub start: u64,
 }
 
 /// Cuts a torn end off the log in `folder` and makes the rest durable. Returns its content, or why the log must not be
@@ -121,22 +114,6 @@ fn cut_off(chunks: &[ChunkFile], keep: usize) -> Result<u64, OpenError> {
         torn_bytes += bytes as u64;
     }
     Ok(torn_bytes)
-}
-
-pub(super) fn chunk_files(folder: &Path) -> Result<Vec<ChunkFile>, OpenError> {
-    let list = || -> io::Result<Vec<ChunkFile>> {
-        let mut chunks = Vec::new();
-        for entry in fs::read_dir(folder)? {
-            let path = entry?.path();
-            let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            if let Ok(start) = Config::parse_chunk_file_name(name) {
-                chunks.push(ChunkFile { path, start });
-            }
-        }
-        chunks.sort_by_key(|chunk| chunk.start);
-        Ok(chunks)
-    };
-    list().map_err(|error| OpenError::io("list", folder, error))
 }
 
 fn read(chunk: &ChunkFile) -> Result<Vec<u8>, OpenError> {

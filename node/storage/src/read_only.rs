@@ -12,7 +12,7 @@ use super::error::OpenError;
 use super::file_identity::FileIdentityStore;
 use super::file_log::{FileLog, chunk_bytes_max};
 use super::file_snapshot::FileSnapshotStore;
-use super::folder::LOG_FOLDER;
+use super::layout::LOG_FOLDER;
 use super::log_tail::{ReadLog, read_log};
 use super::{Identity, IdentityStore as _};
 
@@ -114,7 +114,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::log_tail::chunk_files;
+    use crate::layout::chunk_files;
     use crate::{Change, Disk, LogId, LogStore as _, Record, SnapshotStore as _, lock_for_reading};
 
     /// The content of every file below a folder.

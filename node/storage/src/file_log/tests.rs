@@ -5,8 +5,8 @@ use std::sync::mpsc::sync_channel;
 use tempfile::TempDir;
 
 use super::*;
+use crate::layout::chunk_files;
 use crate::log_codec::PAYLOAD_BYTES_MAX;
-use crate::log_tail::chunk_files;
 use crate::{LogId, Vote};
 
 const REMEDY: &str = "this node must not vote with this data. If the other members have a quorum, start it with an \

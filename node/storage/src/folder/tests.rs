@@ -1,7 +1,7 @@
 use tempfile::TempDir;
 
 use super::*;
-use crate::{Change, Identity, IdentityStore as _, LogId, Record, Vote};
+use crate::{Change, Identity, LogId, Record, Vote};
 
 const REMEDY: &str = "this node must not vote with this data. If the other members have a quorum, start it with an \
                       empty DATA_DIR: it replaces its old member and copies the state from them";

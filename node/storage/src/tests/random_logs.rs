@@ -9,9 +9,9 @@ use raft_log::{Config, RaftLog, chunked_wal};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use crate::layout::chunk_files;
 use crate::log_codec::{Kinds, Payload, StoredVote};
 use crate::log_content::next_index;
-use crate::log_tail::chunk_files;
 use crate::{Change, FileLog, LogId, LogState, LogStore as _, Record, Vote};
 
 const CHUNK_BYTES_MAX: u16 = 700;
