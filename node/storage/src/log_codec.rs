@@ -1,52 +1,36 @@
-//! The names of the log's files and the encoding of their records, both from the crate `raft-log`.
+//! The encoding of the log's records, which is that of the crate `raft-log`.
+//!
+//! A record is its type (u32), its fields, and the CRC-32 of both (u64), all big-endian. An optional field begins with a byte
+//! that says whether it is present.
 
-use std::cmp::Ordering;
-use std::io::{self, Read, Write};
-use std::sync::mpsc::SyncSender;
+use bytes::{Buf as _, BufMut as _, Bytes, TryGetError};
 
-use bytes::Bytes;
-use raft_log::RaftLogRecord;
-use raft_log::codeq::{Decode, Encode};
-
-use super::{LogId, LogState, Vote, invalid};
+use super::{LogId, LogState, Record, Vote};
 
 /// The longest payload that can be stored, in bytes. It is far above the largest batch, and limits what a damaged
 /// length may claim.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 16 << 20;
+pub(super) const RECORD_TYPE_BYTES: usize = 4;
+
+const VOTE: u32 = 0;
+const APPEND: u32 = 1;
+const COMMIT: u32 = 2;
+const TRUNCATE_AFTER: u32 = 3;
+const PURGE: u32 = 4;
+const CHECKPOINT: u32 = 5;
 
 /// The version of a checkpoint's encoding.
 const CHECKPOINT_VERSION: u8 = 1;
 
-pub(super) type LogRecord = RaftLogRecord<Kinds>;
-
-/// The record with the whole state. `raft-log` has no constructor for it, so it is decoded from its fields.
-pub(super) fn checkpoint(state: LogState, owner: Option<Owner>) -> io::Result<LogRecord> {
-    let mut bytes = vec![CHECKPOINT_VERSION];
-    state.vote.map(StoredVote).encode(&mut bytes)?;
-    for id in [state.last, state.committed, state.purged] {
-        id.encode(&mut bytes)?;
-    }
-    owner.encode(&mut bytes)?;
-    Ok(LogRecord::Checkpoint(Decode::decode(&bytes[..])?))
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Kinds;
-
-impl raft_log::Types for Kinds {
-    type LogId = LogId;
-    type LogPayload = Payload;
-    type Vote = StoredVote;
-    type Callback = SyncSender<io::Result<()>>;
-    type UserData = Owner;
-
-    fn log_index(log_id: &LogId) -> u64 {
-        log_id.index
-    }
-
-    fn payload_size(payload: &Payload) -> u64 {
-        payload.0.len() as u64
-    }
+#[derive(Clone, Debug)]
+pub(super) enum LogRecord {
+    Vote(Vote),
+    Append(Record),
+    Commit(LogId),
+    TruncateAfter(Option<LogId>),
+    Purge(LogId),
+    /// The whole state.
+    Checkpoint(LogState, Option<Owner>),
 }
 
 /// The node that owns the log, and the start of its disk that used it last.
@@ -56,79 +40,176 @@ pub(super) struct Owner {
     pub boot: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Payload(pub(super) Bytes);
+/// Why bytes are not a record.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unreadable {
+    #[error("a record is incomplete")]
+    Incomplete,
+    #[error("a record has an invalid {0}")]
+    Invalid(&'static str),
+    #[error("the checksum of a record does not match")]
+    Checksum { record_bytes: usize },
+}
 
-/// A vote, ordered by which one may replace another: the log refuses a lower one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct StoredVote(pub(super) Vote);
-
-impl PartialOrd for StoredVote {
-    /// Within a term, a granted vote follows one that was only cast, whichever node it is for, and a node casts one
-    /// vote. So the node voted for does not affect the order.
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some((self.0.term, self.0.committed).cmp(&(other.0.term, other.0.committed)))
+impl From<TryGetError> for Unreadable {
+    fn from(_: TryGetError) -> Self {
+        Self::Incomplete
     }
 }
 
-impl Encode for LogId {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        Ok(self.term.encode(&mut w)? + self.index.encode(&mut w)?)
+impl LogRecord {
+    /// Appends the record to `out`. A payload must not exceed [`PAYLOAD_BYTES_MAX`].
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let start = out.len();
+        match self {
+            Self::Vote(vote) => put_typed(VOTE, vote, out),
+            Self::Append(record) => put_typed(APPEND, record, out),
+            Self::Commit(id) => put_typed(COMMIT, id, out),
+            Self::TruncateAfter(id) => put_typed(TRUNCATE_AFTER, id, out),
+            Self::Purge(id) => put_typed(PURGE, id, out),
+            Self::Checkpoint(state, owner) => {
+                put_typed(CHECKPOINT, state, out);
+                owner.put(out);
+            }
+        }
+        out.put_u64(crc32fast::hash(&out[start..]).into());
+    }
+
+    /// The record with which `bytes` begin, and its length.
+    pub fn decode(bytes: &[u8]) -> Result<(Self, usize), Unreadable> {
+        let rest = &mut &*bytes;
+        let record = match rest.try_get_u32()? {
+            VOTE => Self::Vote(Field::get(rest)?),
+            APPEND => Self::Append(Field::get(rest)?),
+            COMMIT => Self::Commit(Field::get(rest)?),
+            TRUNCATE_AFTER => Self::TruncateAfter(Field::get(rest)?),
+            PURGE => Self::Purge(Field::get(rest)?),
+            CHECKPOINT => Self::Checkpoint(Field::get(rest)?, Field::get(rest)?),
+            _ => return Err(Unreadable::Invalid("type")),
+        };
+        let expected = crc32fast::hash(&bytes[..bytes.len() - rest.len()]);
+        let is_intact = rest.try_get_u64()? == u64::from(expected);
+        let record_bytes = bytes.len() - rest.len();
+        if is_intact { Ok((record, record_bytes)) } else { Err(Unreadable::Checksum { record_bytes }) }
     }
 }
 
-impl Decode for LogId {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        Ok(Self { term: u64::decode(&mut r)?, index: u64::decode(&mut r)? })
+/// The offset of the first valid record after the damage at `damaged`.
+pub(super) fn valid_record_behind(bytes: &[u8], damaged: usize) -> Option<usize> {
+    (damaged + 1..without_padding(bytes)).find(|offset| LogRecord::decode(&bytes[*offset..]).is_ok())
+}
+
+/// The length without the zeros at the end. Padding and unwritten pages consist of them, and contain no record.
+pub(super) fn without_padding(bytes: &[u8]) -> usize {
+    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
+}
+
+fn put_typed(record_type: u32, field: &impl Field, out: &mut Vec<u8>) {
+    out.put_u32(record_type);
+    field.put(out);
+}
+
+trait Field: Sized {
+    fn put(&self, out: &mut Vec<u8>);
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable>;
+}
+
+impl Field for bool {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_u8((*self).into());
+    }
+
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
+        match rest.try_get_u8()? {
+            0 => Ok(false),
+            1 => Ok(true),
+            _ => Err(Unreadable::Invalid("flag")),
+        }
     }
 }
 
-impl Encode for Owner {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        Ok(self.node.encode(&mut w)? + self.boot.encode(&mut w)?)
+impl<T: Field> Field for Option<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.is_some().put(out);
+        if let Some(field) = self {
+            field.put(out);
+        }
+    }
+
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
+        bool::get(rest)?.then(|| T::get(rest)).transpose()
     }
 }
 
-impl Decode for Owner {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        Ok(Self { node: u64::decode(&mut r)?, boot: u64::decode(&mut r)? })
+impl Field for LogId {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_u64(self.term);
+        out.put_u64(self.index);
+    }
+
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
+        Ok(Self { term: rest.try_get_u64()?, index: rest.try_get_u64()? })
     }
 }
 
-impl Encode for StoredVote {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let Self(vote) = self;
-        Ok(vote.term.encode(&mut w)? + vote.node.encode(&mut w)? + vote.committed.encode(&mut w)?)
+impl Field for Owner {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_u64(self.node);
+        out.put_u64(self.boot);
+    }
+
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
+        Ok(Self { node: rest.try_get_u64()?, boot: rest.try_get_u64()? })
     }
 }
 
-impl Decode for StoredVote {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        let (term, node) = (u64::decode(&mut r)?, u64::decode(&mut r)?);
-        Ok(Self(Vote { term, node, committed: bool::decode(&mut r)? }))
+impl Field for Vote {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_u64(self.term);
+        out.put_u64(self.node);
+        self.committed.put(out);
+    }
+
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
+        Ok(Self { term: rest.try_get_u64()?, node: rest.try_get_u64()?, committed: Field::get(rest)? })
     }
 }
 
-impl Encode for Payload {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let length = u32::try_from(self.0.len()).map_err(|_| invalid("a payload's length"))?;
-        let prefix = length.encode(&mut w)?;
-        w.write_all(&self.0)?;
-        Ok(prefix + self.0.len())
+impl Field for Record {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.id.put(out);
+        out.put_u32(self.payload.len().try_into().unwrap_or(u32::MAX));
+        out.put_slice(&self.payload);
     }
-}
 
-impl Decode for Payload {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        let length = u32::decode(&mut r)? as usize;
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
+        let (id, length) = (Field::get(rest)?, rest.try_get_u32()? as usize);
         if length > PAYLOAD_BYTES_MAX {
-            return Err(invalid(format!("a payload's length is {length}")));
+            return Err(Unreadable::Invalid("length"));
         }
-        // Grows as it is read, so that a damaged length does not reserve more than the file contains.
-        let mut bytes = Vec::new();
-        if r.by_ref().take(length as u64).read_to_end(&mut bytes)? < length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+        let payload = rest.split_off(..length).ok_or(Unreadable::Incomplete)?;
+        Ok(Self { id, payload: Bytes::copy_from_slice(payload) })
+    }
+}
+
+impl Field for LogState {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_u8(CHECKPOINT_VERSION);
+        self.vote.put(out);
+        for id in [self.last, self.committed, self.purged] {
+            id.put(out);
         }
-        Ok(Self(bytes.into()))
+    }
+
+    fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
+        if rest.try_get_u8()? != CHECKPOINT_VERSION {
+            return Err(Unreadable::Invalid("version"));
+        }
+        Ok(Self {
+            vote: Field::get(rest)?,
+            last: Field::get(rest)?,
+            committed: Field::get(rest)?,
+            purged: Field::get(rest)?,
+        })
     }
 }

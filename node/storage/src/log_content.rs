@@ -7,11 +7,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use raft_log::RaftLogAction;
-use raft_log::codeq::Decode as _;
-
 use super::layout::chunk_path;
-use super::log_codec::{LogRecord, Payload};
+use super::log_codec::LogRecord;
 use super::log_index::{Found, LogIndex, Place};
 use super::log_replay::Replay;
 use super::{LogId, Record, invalid};
@@ -42,11 +39,9 @@ impl LogContent {
         }
         self.end = place.offset + place.length as u64;
         match record {
-            LogRecord::Action(RaftLogAction::Append(id, Payload(payload))) => {
-                self.index.push(Record { id, payload }, place);
-            }
-            LogRecord::Action(RaftLogAction::TruncateAfter(_)) => self.index.truncate(next_index(last)),
-            LogRecord::Action(RaftLogAction::PurgeUpto(id)) => {
+            LogRecord::Append(record) => self.index.push(record, place),
+            LogRecord::TruncateAfter(_) => self.index.truncate(next_index(last)),
+            LogRecord::Purge(id) => {
                 self.index.truncate(next_index(last));
                 self.index.purge(next_index(Some(id)));
             }
@@ -96,10 +91,8 @@ impl LogContent {
             let mut bytes = vec![0; place.length];
             file.read_exact_at(&mut bytes, place.offset - start)?;
             *open = Some((start, file));
-            match LogRecord::decode(&bytes[..])? {
-                LogRecord::Action(RaftLogAction::Append(id, Payload(payload))) if id.index == index => {
-                    Ok(Record { id, payload })
-                }
+            match LogRecord::decode(&bytes).map_err(|error| invalid(error.to_string()))?.0 {
+                LogRecord::Append(record) if record.id.index == index => Ok(record),
                 _ => Err(invalid("another record is in its place")),
             }
         };

@@ -2,11 +2,8 @@
 
 use std::io;
 
-use raft_log::RaftLogAction;
-use raft_log::codeq::Encode as _;
-
 use super::chunk_writer::Piece;
-use super::log_codec::{LogRecord, Owner, PAYLOAD_BYTES_MAX, Payload, StoredVote, checkpoint};
+use super::log_codec::{LogRecord, Owner, PAYLOAD_BYTES_MAX};
 use super::log_content::{LogContent, next_index};
 use super::log_index::Place;
 use super::{Change, FlushDone};
@@ -44,7 +41,7 @@ impl LogQueue {
 
     pub fn change(&mut self, change: Change) -> io::Result<()> {
         let state = self.content.replay.state();
-        let action = match change {
+        let record = match change {
             Change::Append(records) => {
                 if let Some(record) = records.iter().find(|record| record.payload.len() > PAYLOAD_BYTES_MAX) {
                     let (id, length) = (record.id, record.payload.len());
@@ -52,23 +49,22 @@ impl LogQueue {
                         "log record {id} has {length} bytes; at most {PAYLOAD_BYTES_MAX} can be stored"
                     )));
                 }
-                let mut actions = records.into_iter().map(|it| RaftLogAction::Append(it.id, Payload(it.payload)));
-                return actions.try_for_each(|action| self.add(LogRecord::Action(action)));
+                return records.into_iter().try_for_each(|record| self.add(LogRecord::Append(record)));
             }
-            Change::Vote(vote) => RaftLogAction::SaveVote(StoredVote(vote)),
-            Change::Committed(id) if Some(id) <= state.last && Some(id) > state.committed => RaftLogAction::Commit(id),
+            Change::Vote(vote) => LogRecord::Vote(vote),
+            Change::Committed(id) if Some(id) <= state.last && Some(id) > state.committed => LogRecord::Commit(id),
             Change::TruncateAfter(last) if next_index(last) < next_index(state.purged) => {
                 return Err(refusal("the log cannot be truncated to a record that was purged".to_owned()));
             }
-            Change::TruncateAfter(last) if last < state.last => RaftLogAction::TruncateAfter(last),
-            Change::Purge(upto) if upto.index >= next_index(state.purged) => RaftLogAction::PurgeUpto(upto),
+            Change::TruncateAfter(last) if last < state.last => LogRecord::TruncateAfter(last),
+            Change::Purge(upto) if upto.index >= next_index(state.purged) => LogRecord::Purge(upto),
             Change::Committed(_) | Change::TruncateAfter(_) | Change::Purge(_) => return Ok(()),
         };
-        self.add(LogRecord::Action(action))
+        self.add(record)
     }
 
     pub fn set_owner(&mut self, owner: Owner) -> io::Result<()> {
-        self.add(checkpoint(self.content.replay.state(), Some(owner))?)
+        self.add(LogRecord::Checkpoint(self.content.replay.state(), Some(owner)))
     }
 
     /// `done` gets the result of the flush that covers all changes so far.
@@ -107,7 +103,7 @@ impl LogQueue {
     /// Each file begins with the state, so that the files before it can be deleted.
     fn open_chunk(&mut self) -> io::Result<()> {
         let replay = &self.content.replay;
-        self.add_to(self.content.end, checkpoint(replay.state(), replay.owner())?)
+        self.add_to(self.content.end, LogRecord::Checkpoint(replay.state(), replay.owner()))
     }
 
     fn add_to(&mut self, chunk: u64, record: LogRecord) -> io::Result<()> {
@@ -115,10 +111,10 @@ impl LogQueue {
         let last = self.pieces.pop_if(|last| last.chunk == chunk);
         let mut piece = last.unwrap_or_else(|| Piece { chunk, offset, bytes: Vec::with_capacity(512) });
         let before = piece.bytes.len();
-        let added = record.encode(&mut piece.bytes).and_then(|_| {
-            let place = Place { offset, length: piece.bytes.len() - before };
-            self.content.add(record, place, offset == chunk).map_err(|why| refusal(format!("the log refuses {why}")))
-        });
+        record.encode(&mut piece.bytes);
+        let place = Place { offset, length: piece.bytes.len() - before };
+        let added =
+            self.content.add(record, place, offset == chunk).map_err(|why| refusal(format!("the log refuses {why}")));
         if added.is_err() {
             piece.bytes.truncate(before);
         }

@@ -11,19 +11,14 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::Path;
 
-use raft_log::codeq::Decode;
-
 use super::LogState;
 use super::error::OpenError;
 use super::flushed_mark::FlushedMark;
 use super::layout::{ChunkFile, chunk_files};
-use super::log_codec::LogRecord;
+use super::log_codec::{LogRecord, RECORD_TYPE_BYTES, Unreadable, valid_record_behind, without_padding};
 use super::log_content::{LogContent, next_index};
 use super::log_index::Place;
 
-/// `raft-log` begins each record with its type: four bytes, with a value from 0 to this.
-const RECORD_TYPE_MAX: u8 = 5;
-const RECORD_TYPE_BYTES: usize = 4;
 /// A disk writes at least this many bytes at once.
 const SECTOR_BYTES: usize = 512;
 
@@ -122,53 +117,36 @@ fn read(chunk: &ChunkFile) -> Result<Vec<u8>, OpenError> {
 
 /// Why the valid records of a chunk end before the chunk does.
 enum Damage {
-    Unreadable(io::Error),
+    Unreadable(Unreadable),
     /// They are a record, but it does not fit those before it.
     Misplaced(String),
 }
 
 /// Adds the valid records of the file that begins at `start`. Returns their length, and what is wrong after them.
 fn scan(bytes: &[u8], start: u64, content: &mut LogContent) -> (usize, Option<Damage>) {
-    let mut rest = bytes;
-    loop {
-        let valid = bytes.len() - rest.len();
-        if rest.is_empty() {
-            return (valid, None);
-        }
-        match LogRecord::decode(&mut rest) {
+    let mut valid = 0;
+    while valid < bytes.len() {
+        let (record, length) = match LogRecord::decode(&bytes[valid..]) {
+            Ok(decoded) => decoded,
             Err(error) => return (valid, Some(Damage::Unreadable(error))),
-            Ok(record) => {
-                let place = Place { offset: start + valid as u64, length: bytes.len() - rest.len() - valid };
-                if let Err(reason) = content.add(record, place, valid == 0) {
-                    return (valid, Some(Damage::Misplaced(reason)));
-                }
-                content.index.evict(content.end);
-            }
+        };
+        if let Err(reason) = content.add(record, Place { offset: start + valid as u64, length }, valid == 0) {
+            return (valid, Some(Damage::Misplaced(reason)));
         }
+        content.index.evict(content.end);
+        valid += length;
     }
+    (valid, None)
 }
 
 /// Whether none of these files begins with a valid record.
 fn has_no_record(chunks: &[ChunkFile]) -> Result<bool, OpenError> {
     for chunk in chunks {
-        if LogRecord::decode(&mut &read(chunk)?[..]).is_ok() {
+        if LogRecord::decode(&read(chunk)?).is_ok() {
             return Ok(false);
         }
     }
     Ok(true)
-}
-
-/// The offset of the first valid record after the damage at `damaged`.
-fn valid_record_behind(bytes: &[u8], damaged: usize) -> Option<usize> {
-    (damaged + 1..without_padding(bytes)).find(|offset| {
-        let mut rest = &bytes[*offset..];
-        matches!(rest, [0, 0, 0, kind, ..] if *kind <= RECORD_TYPE_MAX) && LogRecord::decode(&mut rest).is_ok()
-    })
-}
-
-/// The length without the zeros at the end. Padding and unwritten pages consist of them, and contain no record.
-fn without_padding(bytes: &[u8]) -> usize {
-    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 /// Whether a sector between the damaged record and the next valid one has only zeros, apart from earlier records.

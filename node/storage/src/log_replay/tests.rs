@@ -1,27 +1,22 @@
-use raft_log::RaftLogAction::{Append, Commit, PurgeUpto, SaveVote, TruncateAfter};
-
 use super::super::Vote;
-use super::super::log_codec::Payload;
+use super::super::log_codec::LogRecord::{Append, Commit, Purge, TruncateAfter};
 use super::*;
-
-type Action = RaftLogAction<Kinds>;
 
 fn id(term: u64, index: u64) -> LogId {
     LogId { term, index }
 }
 
-fn append(term: u64, index: u64) -> Action {
-    Append(id(term, index), Payload("payload".into()))
+fn append(term: u64, index: u64) -> LogRecord {
+    Append(Record { id: id(term, index), payload: "payload".into() })
 }
 
-fn vote(term: u64, committed: bool) -> Action {
-    SaveVote(StoredVote(Vote { term, node: 7, committed }))
+fn vote(term: u64, committed: bool) -> LogRecord {
+    LogRecord::Vote(Vote { term, node: 7, committed })
 }
 
 /// Replays these records and returns the result of the last one. Those before it must be valid.
-fn replay(actions: Vec<Action>) -> Result<(), String> {
+fn replay(mut actions: Vec<LogRecord>) -> Result<(), String> {
     let mut replay = Replay::default();
-    let mut actions: Vec<_> = actions.into_iter().map(RaftLogRecord::Action).collect();
     let last = actions.pop().unwrap();
     for action in &actions {
         replay.step(action, false).unwrap();
@@ -31,7 +26,7 @@ fn replay(actions: Vec<Action>) -> Result<(), String> {
 
 #[test]
 fn records_in_a_valid_order_are_accepted() {
-    let after_a_purge = vec![append(1, 0), PurgeUpto(id(2, 8)), append(2, 9)];
+    let after_a_purge = vec![append(1, 0), Purge(id(2, 8)), append(2, 9)];
     let written_over = vec![append(1, 0), append(1, 1), TruncateAfter(Some(id(1, 0))), append(2, 1)];
     let votes = vec![vote(2, false), vote(2, true), vote(2, true), vote(3, false)];
     let committed = vec![append(1, 0), append(1, 1), Commit(id(1, 0)), Commit(id(1, 0)), Commit(id(1, 1))];
@@ -58,7 +53,7 @@ fn record_out_of_order_is_refused_with_the_reason() {
             vec![append(2, 0), append(2, 1), Commit(id(2, 1)), TruncateAfter(Some(id(2, 0)))],
             "a truncation to 0 of term 2 below the committed 1 of term 2",
         ),
-        (vec![append(2, 0), PurgeUpto(id(2, 8)), append(2, 1)], "record 1 of term 2 after 8 of term 2"),
+        (vec![append(2, 0), Purge(id(2, 8)), append(2, 1)], "record 1 of term 2 after 8 of term 2"),
     ] {
         assert_eq!(replay(actions.clone()), Err(why.to_owned()), "{actions:?}");
     }

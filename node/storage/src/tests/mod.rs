@@ -1,5 +1,6 @@
 mod attacks;
 mod random_logs;
+mod released_codec;
 
 fn scratch() -> tempfile::TempDir {
     // In memory if possible: thousands of folders are opened.

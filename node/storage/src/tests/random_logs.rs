@@ -9,8 +9,9 @@ use raft_log::{Config, RaftLog, chunked_wal};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use super::released_codec::{Kinds, Payload, StoredVote};
 use crate::layout::chunk_files;
-use crate::log_codec::{Kinds, Payload, StoredVote};
+use crate::log_codec::Owner;
 use crate::log_content::next_index;
 use crate::{Change, FileLog, LogId, LogState, LogStore as _, Record, Vote};
 
@@ -64,9 +65,11 @@ fn random_changes_give_the_same_entries_and_the_same_files_as_in_earlier_release
     for seed in 0..20 {
         let (own, other) = (super::scratch(), super::scratch());
         let mut random = StdRng::seed_from_u64(seed);
-        for _ in 0..5 {
+        for boot in 1..=5 {
             let log = FileLog::open_with(own.path(), CHUNK_BYTES_MAX.into()).unwrap();
             let mut released = open_released(other.path());
+            log.bind(7, boot).unwrap();
+            released.save_user_data(Some(Owner { node: 7, boot })).unwrap();
             for _ in 0..40 {
                 let records = log.read(0..u64::MAX, usize::MAX).unwrap();
                 let expected = released.read(0, u64::MAX).map(Result::unwrap);
