@@ -8,28 +8,27 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::error::OpenError;
-use super::log_tail::sync;
+use super::file_system::{create_private_folder, rename, sync_path};
 
 /// Moves everything in `folder` except `kept` and earlier archives into the archive of node `id`; `last` moves at the
-/// end.
+/// end, and the caller makes that durable.
 pub(super) fn archive(folder: &Path, id: u64, kept: &str, last: &str) -> Result<PathBuf, OpenError> {
     let archive = folder.join(format!("removed-{id:016x}"));
-    fs::create_dir_all(&archive).map_err(|error| OpenError::io("create", &archive, error))?;
-    sync(folder)?;
+    create_private_folder(&archive).map_err(|error| OpenError::io("create", &archive, error))?;
+    sync_path(folder).map_err(|error| OpenError::io("sync", folder, error))?;
     let move_file = |name: &OsStr| {
         let path = folder.join(name);
-        fs::rename(&path, archive.join(name)).map_err(|error| OpenError::io("archive", &path, error))
+        rename(&path, &archive.join(name)).map_err(|error| OpenError::io("archive", &path, error))
     };
     for entry in fs::read_dir(folder).map_err(|error| OpenError::io("list", folder, error))? {
         let name = entry.map_err(|error| OpenError::io("list", folder, error))?.file_name();
         let is_archive = name.as_encoded_bytes().starts_with(b"removed-");
-        if name != kept && name != last && !is_archive {
+        // The root of a volume has `lost+found`, which only its owner may move.
+        if name != kept && name != "lost+found" && name != last && !is_archive {
             move_file(&name)?;
         }
     }
-    sync(&archive)?;
+    sync_path(&archive).map_err(|error| OpenError::io("sync", &archive, error))?;
     move_file(last.as_ref())?;
-    sync(&archive)?;
-    sync(folder)?;
     Ok(archive)
 }

@@ -3,11 +3,10 @@
 //! A write that changes the size of a file makes the file system commit its journal: on ext4 that is three writes in a row
 //! instead of one. So the last file ends in zeros, which small records overwrite in place.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use super::file_system::{DataFile, sync_path};
 use super::layout::chunk_path;
 
 /// How many zeros are written ahead.
@@ -29,7 +28,7 @@ pub(super) struct ChunkWriter {
 }
 
 struct OpenChunk {
-    file: File,
+    file: DataFile,
     start: u64,
     /// The bytes of its durable records, and of the file with its padding.
     used: u64,
@@ -52,7 +51,7 @@ impl ChunkWriter {
         };
         let mut result = open.write(&piece.bytes);
         if open.used == 0 {
-            result = result.and_then(|()| File::open(&self.folder)?.sync_all());
+            result = result.and_then(|()| sync_path(&self.folder));
         }
         if result.is_ok() {
             open.used += piece.bytes.len() as u64;
@@ -78,7 +77,7 @@ impl OpenChunk {
     /// The file ends where the piece begins, or does not exist yet.
     fn open(folder: &Path, piece: &Piece) -> io::Result<Self> {
         let (path, used) = (chunk_path(folder, piece.chunk), piece.offset - piece.chunk);
-        let file = File::options().write(true).create(used == 0).truncate(false).open(path)?;
+        let file = if used == 0 { DataFile::open_or_create(&path) } else { DataFile::open(&path) }?;
         Ok(Self { file, start: piece.chunk, used, length: used })
     }
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use prometheus::Histogram;
 
+use super::chunk_deletion::ChunkDeleter;
 use super::chunk_writer::{ChunkWriter, Piece};
 use super::disk_space::{free, is_full, size};
 use super::error::OpenError;
@@ -22,7 +23,8 @@ use super::log_codec::Owner;
 use super::log_content::LogContent;
 use super::log_queue::{Group, LogQueue};
 use super::log_tail::read_log;
-use super::{Change, FlushDone, LogState, LogStore, Record, chunk_deletion};
+use super::mark_writer::MarkWriter;
+use super::{Change, FlushDone, LogState, LogStore, Record};
 
 /// The size at which a chunk file is closed, in bytes. A chunk is deleted only when all of it was purged, so chunks are
 /// smaller on a small disk: a 32nd of its size, but at least 1 MiB.
@@ -33,6 +35,28 @@ const UNFLUSHED_BYTES_MAX: u64 = 64 << 20;
 const FULL_PAUSE: Duration = Duration::from_millis(200);
 /// Disk space required beyond the pending write before it is tried again.
 const FULL_MARGIN_BYTES: u64 = 256 << 10;
+
+/// What tests choose differently.
+#[derive(Clone, Copy)]
+pub(super) struct LogOptions {
+    pub chunk_bytes_max: u64,
+    /// How long a change of the flushed mark waits for its own flush.
+    pub mark_delay: Duration,
+    pub deletes_in_background: bool,
+}
+
+impl LogOptions {
+    pub fn of(folder: &Path) -> Self {
+        let chunk_bytes_max = size(folder).map_or(CHUNK_BYTES_MAX, |size| (size / 32).clamp(1 << 20, CHUNK_BYTES_MAX));
+        Self { chunk_bytes_max, mark_delay: Duration::from_secs(1), deletes_in_background: true }
+    }
+
+    /// Nothing happens between two flushes, so each run makes the same calls in the same order.
+    #[cfg(test)]
+    pub fn repeatable(chunk_bytes_max: u64) -> Self {
+        Self { chunk_bytes_max, mark_delay: Duration::MAX, deletes_in_background: false }
+    }
+}
 
 /// A [`LogStore`] in a folder of its own. Dropping it writes pending changes and ends its thread.
 pub struct FileLog {
@@ -65,27 +89,33 @@ impl FileLog {
     /// # Errors
     /// When files cannot be read, or have damage that is not a torn end. The error names file, offset and remedy.
     pub fn open(folder: &Path) -> Result<Self, OpenError> {
-        Self::open_with(folder, chunk_bytes_max(folder))
+        Self::start(folder, read_log(folder)?.content, LogOptions::of(folder))
     }
 
+    #[cfg(test)]
     pub(super) fn open_with(folder: &Path, chunk_bytes_max: u64) -> Result<Self, OpenError> {
-        Self::start(folder, read_log(folder)?.content, chunk_bytes_max)
+        Self::start(folder, read_log(folder)?.content, LogOptions::repeatable(chunk_bytes_max))
     }
 
     /// Continues a log that [`read_log`] has just read.
-    pub(super) fn start(folder: &Path, content: LogContent, chunk_bytes_max: u64) -> Result<Self, OpenError> {
+    pub(super) fn start(folder: &Path, content: LogContent, options: LogOptions) -> Result<Self, OpenError> {
         let mark = FlushedMark::open(folder)?;
         let start = || {
-            let inner = Inner { queue: LogQueue::new(content, chunk_bytes_max)?, failure: None, is_closed: false };
+            let inner =
+                Inner { queue: LogQueue::new(content, options.chunk_bytes_max)?, failure: None, is_closed: false };
             let shared = Arc::new(Shared {
                 folder: folder.to_owned(),
                 inner: Mutex::new(inner),
                 requested: Condvar::new(),
                 flushed: Condvar::new(),
-                flushes: Flushes::new(mark),
+                flushes: Flushes::new(),
             });
+            let mark = MarkWriter::start(mark, options.mark_delay)?;
+            let deleter = ChunkDeleter::new(folder, options.deletes_in_background);
             let of_writer = Arc::clone(&shared);
-            let writer = std::thread::Builder::new().name("log-writer".to_owned()).spawn(move || of_writer.run())?;
+            let writer = std::thread::Builder::new()
+                .name("log-writer".to_owned())
+                .spawn(move || of_writer.run(mark, deleter))?;
             let log = Self { shared, writer: Some(writer) };
             // Make the first record of a new log durable: the identity must not become durable before it.
             log.flush_and_wait().map(|()| log)
@@ -108,10 +138,6 @@ impl FileLog {
     }
 }
 
-pub(super) fn chunk_bytes_max(folder: &Path) -> u64 {
-    size(folder).map_or(CHUNK_BYTES_MAX, |size| (size / 32).clamp(1 << 20, CHUNK_BYTES_MAX))
-}
-
 impl Inner {
     fn check(&self) -> io::Result<()> {
         self.failure.as_ref().map_or(Ok(()), |error| Err(copy(error)))
@@ -128,7 +154,7 @@ fn copy(error: &io::Error) -> io::Error {
 
 impl Shared {
     /// The writer's thread. Closing the log flushes it once more, so that the mark covers all of it.
-    fn run(&self) {
+    fn run(&self, mut mark: MarkWriter, mut deleter: ChunkDeleter) {
         let (mut files, mut is_last) = (ChunkWriter::new(&self.folder), false);
         while !is_last {
             let mut inner = self.inner.lock();
@@ -137,16 +163,20 @@ impl Shared {
             let (group, earlier) = (inner.queue.take_group(), inner.check());
             drop(inner);
             let result = earlier.and_then(|()| self.save(&group, &mut files));
-            if is_last && let Err(error) = files.close() {
-                tracing::debug!(%error, "the log is closed with its padding");
+            if result.is_ok() {
+                mark.advance(group.end);
+                if let Err(error) = deleter.delete(&group.purged_chunks) {
+                    self.fail(&self.folder, &error);
+                }
+            }
+            if is_last {
+                if let Err(error) = files.close() {
+                    tracing::debug!(%error, "the log is closed with its padding");
+                }
+                mark.close();
             }
             for done in group.waiting {
                 done(result.as_ref().copied().map_err(copy));
-            }
-            if result.is_ok()
-                && let Err(error) = chunk_deletion::delete(&self.folder, &group.purged_chunks)
-            {
-                self.fail(&self.folder, &error);
             }
         }
     }
@@ -170,7 +200,7 @@ impl Shared {
             let written = self.write_when_space(piece, files);
             written.map_err(|error| self.fail(&chunk_path(&self.folder, piece.chunk), &error))?;
         }
-        self.flushes.note(group.end, (!group.pieces.is_empty()).then(|| began.elapsed()));
+        self.flushes.note((!group.pieces.is_empty()).then(|| began.elapsed()));
         self.inner.lock().queue.note_flushed(group.end);
         self.flushed.notify_all();
         Ok(())

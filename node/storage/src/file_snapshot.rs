@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::error::OpenError;
-use super::replace_file::sync_folder_of;
+use super::file_system::{DataFile, folder_of, remove_file, rename, sync_path};
 use super::{Image, SnapshotStore};
 
 pub(super) const FILE: &str = "snapshot.bin";
@@ -49,7 +49,7 @@ struct FileImage {
     store: Arc<SnapshotFile>,
     /// The temporary file, until it becomes the last snapshot.
     path: PathBuf,
-    file: File,
+    file: DataFile,
     /// Locked while the file is written.
     written: Mutex<Written>,
 }
@@ -91,7 +91,7 @@ fn remove_leftovers(folder: &Path) -> io::Result<()> {
             number.is_some_and(|number| number.bytes().all(|digit| digit.is_ascii_digit()))
         });
         if is_leftover {
-            fs::remove_file(entry.path())?;
+            remove_file(&entry.path())?;
         }
     }
     Ok(())
@@ -107,7 +107,7 @@ impl SnapshotStore for FileSnapshotStore {
         blocking(move || {
             let number = store.begun.fetch_add(1, Ordering::Relaxed);
             let path = store.path.with_file_name(format!("{}{number}{}", TEMPORARY_NAME.0, TEMPORARY_NAME.1));
-            let file = File::options().read(true).write(true).create_new(true).open(&path)?;
+            let file = DataFile::create(&path)?;
             Ok(Arc::new(FileImage { store, path, file, written: Mutex::default() }) as Arc<dyn Image>)
         })
     }
@@ -128,17 +128,17 @@ impl SnapshotFile {
     fn load(self: &Arc<Self>) -> Result<Option<FileImage>, OpenError> {
         let failed = |error| OpenError::io("read", &self.path, error);
         let damaged = |offset: u64, reason: String| Err(OpenError::damaged(&self.path, offset, reason));
-        let mut file = match File::open(&self.path) {
+        let file = match DataFile::open_read_only(&self.path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(failed(error)),
         };
-        let bytes = file.metadata().map_err(failed)?.len();
+        let bytes = file.as_file().metadata().map_err(failed)?.len();
         let Some(length) = bytes.checked_sub(HEADER_BYTES as u64) else {
             return damaged(0, format!("it has {bytes} bytes, which is less than a header"));
         };
         let mut found = [0; HEADER_BYTES];
-        file.read_exact(&mut found).map_err(failed)?;
+        file.as_file().read_exact(&mut found).map_err(failed)?;
         let (magic, mut fields) = found.split_at(MAGIC.len());
         if magic != MAGIC {
             return damaged(0, "it does not begin with the magic number of a snapshot".to_owned());
@@ -152,7 +152,7 @@ impl SnapshotFile {
             return damaged(12, format!("its header states another length than its {length} bytes"));
         }
         let node = fields.get_u64_le();
-        let crc = checksum(&mut file).map_err(failed)?;
+        let crc = checksum(file.as_file()).map_err(failed)?;
         if found[..] != header(node, length, &crc) {
             return damaged(HEADER_BYTES as u64, "its checksum does not match".to_owned());
         }
@@ -167,7 +167,7 @@ impl SnapshotFile {
 }
 
 /// The checksum of the rest of a file.
-fn checksum(file: &mut File) -> io::Result<crc32fast::Hasher> {
+fn checksum(mut file: &File) -> io::Result<crc32fast::Hasher> {
     let mut crc = crc32fast::Hasher::new();
     let mut piece = vec![0; CHECKED_BYTES];
     loop {
@@ -207,7 +207,7 @@ impl Image for FileImage {
     fn read(self: Arc<Self>, offset: u64, length: usize) -> BoxFuture<'static, io::Result<Bytes>> {
         blocking(move || {
             let mut bytes = vec![0; length];
-            self.file.read_exact_at(&mut bytes, HEADER_BYTES as u64 + offset)?;
+            self.file.as_file().read_exact_at(&mut bytes, HEADER_BYTES as u64 + offset)?;
             Ok(bytes.into())
         })
     }
@@ -230,10 +230,10 @@ impl FileImage {
             let node = self.store.node.load(Ordering::Relaxed);
             self.file.write_all_at(&header(node, written.length, &written.crc), 0)?;
             self.file.sync_all()?;
-            fs::rename(&self.path, &self.store.path)?;
+            rename(&self.path, &self.store.path)?;
             written.is_kept = true;
         }
-        sync_folder_of(&self.store.path)
+        sync_path(folder_of(&self.store.path))
     }
 }
 
@@ -241,7 +241,7 @@ impl Drop for FileImage {
     fn drop(&mut self) {
         if !self.written.get_mut().is_kept {
             // If this fails, the next start removes the file.
-            let _ = fs::remove_file(&self.path);
+            let _ = remove_file(&self.path);
         }
     }
 }

@@ -1,16 +1,16 @@
 //! Records how far the log was flushed, in a file next to it, after each flush.
 //!
 //! At the very end of the log, a damaged record that was acknowledged looks the same as one that a crash tore. The mark
-//! distinguishes them: what precedes it was flushed and must exist. The mark itself is not flushed, so it may lag after
+//! distinguishes them: what precedes it was flushed and must exist. The mark is flushed later, so it may lag after
 //! a power failure, but it is never ahead. If only the process was killed it is exact. It needs no new disk space, so
 //! it works on a full disk.
 
-use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use super::error::OpenError;
+use super::file_system::DataFile;
 
 pub(super) const FILE: &str = "flushed";
 
@@ -19,20 +19,20 @@ const BYTES: usize = 20;
 const MAGIC: [u8; 8] = *b"QUORMARK";
 
 #[derive(Debug)]
-pub(super) struct FlushedMark(File);
+pub(super) struct FlushedMark(DataFile);
 
 impl FlushedMark {
     /// Opens the mark in the log's folder, and creates it if it does not exist.
     pub(super) fn open(folder: &Path) -> Result<Self, OpenError> {
         let path = folder.join(FILE);
-        let file = File::options().read(true).write(true).create(true).truncate(false).open(&path);
+        let file = DataFile::open_or_create(&path);
         file.map(Self).map_err(|error| OpenError::io("open", &path, error))
     }
 
     /// The recorded offset; `None` if there is none or it cannot be read, because the mark is only additional evidence.
     pub(super) fn read(&self) -> Option<u64> {
         let mut bytes = [0; BYTES];
-        self.0.read_exact_at(&mut bytes, 0).ok()?;
+        self.0.as_file().read_exact_at(&mut bytes, 0).ok()?;
         let offset = u64::from_le_bytes(bytes[8..16].try_into().ok()?);
         (bytes == encode(offset)).then_some(offset)
     }
@@ -40,6 +40,10 @@ impl FlushedMark {
     /// Records that the log is flushed up to `offset`. If this fails, the mark lags.
     pub(super) fn write(&self, offset: u64) -> io::Result<()> {
         self.0.write_all_at(&encode(offset), 0)
+    }
+
+    pub(super) fn flush(&self) -> io::Result<()> {
+        self.0.sync_data()
     }
 }
 

@@ -23,6 +23,7 @@ mod error;
 mod file_identity;
 mod file_log;
 mod file_snapshot;
+mod file_system;
 mod flushed_mark;
 mod flushes;
 mod folder;
@@ -35,6 +36,7 @@ mod log_index;
 mod log_queue;
 mod log_replay;
 mod log_tail;
+mod mark_writer;
 mod read_only;
 mod replace_file;
 
@@ -45,12 +47,12 @@ pub use error::invalid;
 pub use file_identity::FileIdentityStore;
 pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
+pub use file_system::{create_private_folder, sync_folder_of};
 pub use flushes::FLUSH_SECONDS;
 pub use folder::{DirectoryLock, Disk, lock_for_reading};
 pub use folder_watch::DataLoss;
 pub use identity::{AlreadyInCluster, Identity, Promise};
 pub use read_only::{LogCopy, LogCopyError, read_identity, read_snapshots};
-pub use replace_file::sync_folder_of;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogId {

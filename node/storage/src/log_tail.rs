@@ -7,12 +7,13 @@
 //! There is one exception. A write into the padding of the last file may reach the disk in any order, so valid records can follow
 //! a sector that still has its zeros.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::io;
 use std::path::Path;
 
 use super::LogState;
 use super::error::OpenError;
+use super::file_system::{DataFile, remove_file, sync_path};
 use super::flushed_mark::FlushedMark;
 use super::layout::{ChunkFile, chunk_files};
 use super::log_codec::{LogRecord, RECORD_TYPE_BYTES, Unreadable, valid_record_behind, without_padding};
@@ -50,7 +51,7 @@ pub(super) fn read_log(folder: &Path) -> Result<ReadLog, OpenError> {
         let (valid, damage) = scan(&bytes, chunk.start, &mut content);
         end = chunk.start + valid as u64;
         match damage {
-            None => sync(&chunk.path)?,
+            None => sync_path(&chunk.path).map_err(|error| OpenError::io("sync", &chunk.path, error))?,
             Some(Damage::Misplaced(reason)) => {
                 let reason = format!("it contains {reason}; it may be from another log, or an older copy");
                 return Err(OpenError::damaged(&chunk.path, valid as u64, reason));
@@ -81,7 +82,7 @@ pub(super) fn read_log(folder: &Path) -> Result<ReadLog, OpenError> {
     }
     check_start(&content, folder)?;
     let torn_bytes = torn.map_or(Ok(0), |(at, valid)| cut_off(&chunks[at..], valid))?;
-    sync(folder)?;
+    sync_path(folder).map_err(|error| OpenError::io("sync", folder, error))?;
     Ok(ReadLog { content, torn_bytes })
 }
 
@@ -161,16 +162,11 @@ fn has_hole(bytes: &[u8], damaged: usize, next: usize) -> bool {
 fn cut(path: &Path, length: usize) -> Result<(), OpenError> {
     let shorten = || -> io::Result<()> {
         if length == 0 {
-            return fs::remove_file(path);
+            return remove_file(path);
         }
-        let file = OpenOptions::new().write(true).open(path)?;
+        let file = DataFile::open(path)?;
         file.set_len(length as u64)?;
         file.sync_all()
     };
     shorten().map_err(|error| OpenError::io("cut the torn end off", path, error))
-}
-
-/// Makes a file durable, or the names of the files in a folder.
-pub(super) fn sync(path: &Path) -> Result<(), OpenError> {
-    File::open(path).and_then(|file| file.sync_all()).map_err(|error| OpenError::io("sync", path, error))
 }

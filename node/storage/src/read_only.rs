@@ -2,15 +2,16 @@
 //!
 //! Opening a log cuts a torn end off, flushes the rest and writes to it. So a copy of the log is opened.
 
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_node_platform::{Platform as _, Tokio};
 
 use super::error::OpenError;
 use super::file_identity::FileIdentityStore;
-use super::file_log::{FileLog, chunk_bytes_max};
+use super::file_log::{FileLog, LogOptions};
 use super::file_snapshot::FileSnapshotStore;
 use super::layout::LOG_FOLDER;
 use super::log_tail::{ReadLog, read_log};
@@ -78,7 +79,7 @@ fn open(folder: &Path) -> Result<Option<(FileLog, u64)>, OpenError> {
     if content.end == 0 {
         return Ok(None);
     }
-    Ok(Some((FileLog::start(folder, content, chunk_bytes_max(folder))?, torn_bytes)))
+    Ok(Some((FileLog::start(folder, content, LogOptions::of(folder))?, torn_bytes)))
 }
 
 struct TemporaryFolder(PathBuf);
@@ -88,9 +89,14 @@ impl TemporaryFolder {
         Self(std::env::temp_dir().join(format!("ratelimiter-inspect-{:016x}", Tokio::random())))
     }
 
+    /// Other users cannot enter it, because a log has the names of clients.
+    fn create(&self) -> io::Result<()> {
+        DirBuilder::new().mode(0o700).create(&self.0)
+    }
+
     /// Creates the folder with a copy of all files of another one.
     fn fill(&self, from: &Path) -> io::Result<()> {
-        fs::create_dir(&self.0)?;
+        self.create()?;
         for entry in fs::read_dir(from)? {
             let entry = entry?;
             if entry.file_type()?.is_file() {
@@ -112,6 +118,7 @@ impl Drop for TemporaryFolder {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+    use std::os::unix::fs::MetadataExt as _;
 
     use super::*;
     use crate::layout::chunk_files;
@@ -166,6 +173,7 @@ mod tests {
         copy.fill(folder.path()).unwrap();
         let path = copy.0.clone();
         assert_eq!(fs::read(path.join("a")).unwrap(), b"b");
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o700);
         drop(copy);
         assert!(!path.exists());
     }

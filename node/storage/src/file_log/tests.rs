@@ -98,8 +98,10 @@ fn log_in_many_files_is_read_back_and_purged_file_by_file() {
     assert!(chunk_files(folder.path()).unwrap().len() > 5);
     assert_eq!(all(&log), records(0..200));
     drop(log);
-    let log = FileLog::open_with(folder.path(), 1024).unwrap();
+    let log = FileLog::open(folder.path()).unwrap();
     assert_eq!(all(&log), records(0..200));
+    log.write(Change::Purge(LogId { term: 2, index: 100 })).unwrap();
+    flush(&log);
     log.write(Change::Purge(LogId { term: 2, index: 198 })).unwrap();
     flush(&log);
     drop(log);
@@ -115,8 +117,6 @@ fn purged_file_that_is_already_gone_does_not_stop_the_log() {
     flush(&log);
     fs::remove_file(&chunk_files(folder.path()).unwrap()[0].path).unwrap();
     log.write(Change::Purge(LogId { term: 2, index: 198 })).unwrap();
-    // Files are deleted after the first flush has ended.
-    flush(&log);
     flush(&log);
     assert!(chunk_files(folder.path()).unwrap().len() <= 2);
 }
@@ -455,8 +455,6 @@ fn largest_records_kept_after_snapshots_stay_within_their_disk_space() {
         assert_eq!(first, (index + 1).saturating_sub(3), "three records fit into the bytes");
         if first > 0 {
             log.write(Change::Purge(LogId { term: 2, index: first - 1 })).unwrap();
-            // Files are deleted after the flush.
-            flush(&log);
             flush(&log);
         }
         bytes_max = bytes_max.max(on_disk(&folder));

@@ -74,7 +74,7 @@ fn start(folder: &Path, node: u64) -> Result<StartState, String> {
     Ok(StartState { log, records, image, node, boot })
 }
 
-async fn last(snapshots: &dyn SnapshotStore) -> io::Result<Option<Bytes>> {
+pub(super) async fn last(snapshots: &dyn SnapshotStore) -> io::Result<Option<Bytes>> {
     let Some(image) = snapshots.last().await? else { return Ok(None) };
     let length = usize::try_from(image.length()).unwrap();
     image.read(0, length).await.map(Some)
@@ -86,13 +86,13 @@ async fn keep(snapshots: &dyn SnapshotStore, bytes: &str) {
     image.keep().await.unwrap();
 }
 
-fn flush(log: &FileLog) {
+pub(super) fn flush(log: &dyn LogStore) {
     let (sender, receiver) = sync_channel(1);
     log.flush(Box::new(move |result| sender.send(result).unwrap()));
     receiver.recv().unwrap().unwrap();
 }
 
-fn records(term: u64, indexes: Range<u64>) -> Vec<Record> {
+pub(super) fn records(term: u64, indexes: Range<u64>) -> Vec<Record> {
     let payload = |index| Bytes::from(format!("payload {index} of term {term}, and some more of it"));
     indexes.map(|index| Record { id: LogId { term, index }, payload: payload(index) }).collect()
 }
@@ -135,7 +135,7 @@ fn assert_helpful(refusal: &str, folder: &Path, case: &str) {
     assert!(remedies.iter().any(|remedy| refusal.contains(remedy)), "{case}: no remedy: {refusal}");
 }
 
-fn figure(line: &str) {
+pub(super) fn figure(line: &str) {
     use std::io::Write as _;
     // Bypasses the test runner, which captures only the print macros.
     let _ = writeln!(io::stderr().lock(), "figure: {line}");
