@@ -3,9 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use rustix::io::Errno;
+
 /// What to do with a node whose data cannot be trusted any more.
 const REJOIN: &str = "this node must not vote with this data. If the other members have a quorum, start it with an \
                       empty DATA_DIR: it replaces its old member and copies the state from them";
+/// Follows advice that needs other members.
+pub const RESTORE: &str = "Without such members, keep the folder, save its valid part with `ratelimiter backup FILE --from DIR \
+                           --salvage`, and run `ratelimiter restore` with that file or a newer backup";
 
 /// Why a data folder, or a file in it, could not be opened. The message says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +27,7 @@ pub enum OpenError {
         path: PathBuf,
         source: io::Error,
     },
-    #[error("{} is damaged{}: {reason}; {REJOIN}", .path.display(), at(*.offset))]
+    #[error("{} is damaged{}: {reason}; {REJOIN}. {RESTORE}", .path.display(), at(*.offset))]
     Damaged {
         /// The file, or the folder when no file can be named.
         path: PathBuf,
@@ -38,9 +43,9 @@ pub enum OpenError {
     )]
     Version { path: PathBuf, found: u64, known: u64 },
     /// The files of the folder do not belong together.
-    #[error("{} {reason}; restore the original folder. Otherwise {REJOIN}", .path.display())]
+    #[error("{} {reason}; restore the original folder. Otherwise {REJOIN}. {RESTORE}", .path.display())]
     Mixed { path: PathBuf, reason: String },
-    #[error("the data folder {} contains {present} but no {missing}; {REJOIN}", .folder.display())]
+    #[error("the data folder {} contains {present} but no {missing}; {REJOIN}. {RESTORE}", .folder.display())]
     Incomplete { folder: PathBuf, present: &'static str, missing: &'static str },
 }
 
@@ -55,7 +60,15 @@ fn at(offset: Option<u64>) -> String {
 
 impl OpenError {
     pub(super) fn io(action: &'static str, path: &Path, source: io::Error) -> Self {
+        if action == "read" && Errno::from_io_error(&source) == Some(Errno::IO) {
+            return Self::damaged(path, None, format!("the disk cannot read it: {source}"));
+        }
         Self::Io { action, path: path.to_owned(), source }
+    }
+
+    /// Whether `error` says that the content of a file is lost. Missing rights and unknown versions have other remedies.
+    pub fn is_damage(error: &io::Error) -> bool {
+        matches!(error.get_ref().and_then(|inner| inner.downcast_ref()), Some(Self::Damaged { .. }))
     }
 
     pub(super) fn damaged(path: &Path, offset: impl Into<Option<u64>>, reason: impl Into<String>) -> Self {

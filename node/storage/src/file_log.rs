@@ -238,8 +238,8 @@ impl Shared {
     fn fail(&self, file: &Path, error: &io::Error) -> io::Error {
         let reason = format!(
             "cannot write or sync {}: {error}. It is unknown what the disk has saved, so the node does not try again. \
-             Check the disk, then start this node again; if it refuses its data, start it with an empty DATA_DIR: it \
-             replaces its old member and copies the state from the others",
+             Check the disk, then start this node again; if it refuses its data, it says whether to use an empty \
+             DATA_DIR or a restore",
             file.display()
         );
         let error = io::Error::new(error.kind(), reason);

@@ -29,6 +29,11 @@ impl FlushedMark {
         file.map(Self).map_err(|error| OpenError::io("open", &path, error))
     }
 
+    /// Reads the mark in a folder that must not change.
+    pub(super) fn peek(folder: &Path) -> Option<u64> {
+        Self(DataFile::open_read_only(&folder.join(FILE)).ok()?).read()
+    }
+
     /// The recorded offset; `None` if there is none or it cannot be read, because the mark is only additional evidence.
     pub(super) fn read(&self) -> Option<u64> {
         let mut bytes = [0; BYTES];

@@ -39,11 +39,12 @@ mod log_tail;
 mod mark_writer;
 mod read_only;
 mod replace_file;
+mod salvage;
 
 pub use address_file::{read_addresses, write_addresses};
 pub use disk_space::{DISK_RESERVE_DEFAULT, DiskSpace, is_full};
 pub use error::OpenError;
-pub use error::invalid;
+pub use error::{RESTORE, invalid};
 pub use file_identity::FileIdentityStore;
 pub use file_log::FileLog;
 pub use file_snapshot::FileSnapshotStore;
@@ -53,6 +54,7 @@ pub use folder::{DirectoryLock, Disk, lock_for_reading};
 pub use folder_watch::DataLoss;
 pub use identity::{AlreadyInCluster, Identity, Promise};
 pub use read_only::{LogCopy, LogCopyError, read_identity, read_snapshots};
+pub use salvage::SalvagedLog;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogId {

@@ -4,6 +4,7 @@ use quorate_node_platform::ClusterId;
 
 use super::*;
 use crate::Promise;
+use crate::tests::REMEDY;
 
 fn identity() -> Identity {
     let members = [(u64::MAX, "node-0".to_owned()), (3, "node-1".to_owned())].into();
@@ -50,8 +51,6 @@ fn damaged_identity_is_refused_with_its_path_and_a_remedy() {
     let path = folder.path().join("node.json");
     let text = fs::read_to_string(&path).unwrap();
     let file = path.display();
-    let remedy = "this node must not vote with this data. If the other members have a quorum, start it with an empty \
-                  DATA_DIR: it replaces its old member and copies the state from them";
     let refused = |from: &str, to: &str| {
         assert!(text.contains(from), "{text}");
         fs::write(&path, text.replacen(from, to, 1)).unwrap();
@@ -59,7 +58,7 @@ fn damaged_identity_is_refused_with_its_path_and_a_remedy() {
     };
     assert_eq!(
         refused("\"boot\": 4", "\"boot\": 3"),
-        format!("{file} is damaged: its checksum does not match; it must not be edited; {remedy}")
+        format!("{file} is damaged: its checksum does not match; it must not be edited; {REMEDY}")
     );
     assert_eq!(
         refused("\"version\": 1", "\"version\": 2"),
@@ -70,15 +69,15 @@ fn damaged_identity_is_refused_with_its_path_and_a_remedy() {
     );
     assert_eq!(
         refused("\"version\": 1,", ""),
-        format!("{file} is damaged: missing field `version` at line 19 column 1; {remedy}")
+        format!("{file} is damaged: missing field `version` at line 19 column 1; {REMEDY}")
     );
     assert_eq!(
         refused("\"boot\": 4,", ""),
-        format!("{file} is damaged: missing field `boot` at line 18 column 3; {remedy}")
+        format!("{file} is damaged: missing field `boot` at line 18 column 3; {REMEDY}")
     );
     fs::write(&path, "").unwrap();
     assert_eq!(
         store.load().unwrap_err().to_string(),
-        format!("{file} is damaged: EOF while parsing a value at line 1 column 0; {remedy}")
+        format!("{file} is damaged: EOF while parsing a value at line 1 column 0; {REMEDY}")
     );
 }

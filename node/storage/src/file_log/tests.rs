@@ -7,10 +7,8 @@ use tempfile::TempDir;
 use super::*;
 use crate::layout::chunk_files;
 use crate::log_codec::PAYLOAD_BYTES_MAX;
+use crate::tests::REMEDY;
 use crate::{LogId, Vote};
-
-const REMEDY: &str = "this node must not vote with this data. If the other members have a quorum, start it with an \
-                      empty DATA_DIR: it replaces its old member and copies the state from them";
 
 const VOTE: Vote = Vote { term: 2, node: 7, committed: true };
 

@@ -1,6 +1,7 @@
 use std::fs;
 
 use super::*;
+use crate::tests::REMEDY;
 
 async fn save(folder: &Path, image: &'static [u8]) {
     save_of(7, folder, image).await;
@@ -76,8 +77,6 @@ async fn damaged_snapshot_is_reported_with_file_damage_and_remedy() {
     let path = folder.path().join("snapshot.bin");
     let complete = fs::read(&path).unwrap();
     let file = path.display();
-    let remedy = "this node must not vote with this data. If the other members have a quorum, start it with an empty \
-                  DATA_DIR: it replaces its old member and copies the state from them";
     let refused = |change: fn(&mut Vec<u8>)| {
         let mut bytes = complete.clone();
         change(&mut bytes);
@@ -86,19 +85,19 @@ async fn damaged_snapshot_is_reported_with_file_damage_and_remedy() {
     };
     assert_eq!(
         refused(|bytes| bytes.truncate(5)).await.unwrap_err(),
-        format!("{file} is damaged at offset 0: it has 5 bytes, which is less than a header; {remedy}")
+        format!("{file} is damaged at offset 0: it has 5 bytes, which is less than a header; {REMEDY}")
     );
     assert_eq!(
         refused(|bytes| bytes[0] = b'q').await.unwrap_err(),
-        format!("{file} is damaged at offset 0: it does not begin with the magic number of a snapshot; {remedy}")
+        format!("{file} is damaged at offset 0: it does not begin with the magic number of a snapshot; {REMEDY}")
     );
     assert_eq!(
         refused(|bytes| bytes.push(0)).await.unwrap_err(),
-        format!("{file} is damaged at offset 12: its header states another length than its 9 bytes; {remedy}")
+        format!("{file} is damaged at offset 12: its header states another length than its 9 bytes; {REMEDY}")
     );
     assert_eq!(
         refused(|bytes| bytes[35] ^= 1).await.unwrap_err(),
-        format!("{file} is damaged at offset 32: its checksum does not match; {remedy}")
+        format!("{file} is damaged at offset 32: its checksum does not match; {REMEDY}")
     );
     assert_eq!(
         refused(|bytes| bytes[8] = 2).await.unwrap_err(),

@@ -3,10 +3,8 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::*;
+use crate::tests::REMEDY;
 use crate::{Change, Identity, LogId, Record, Vote};
-
-const REMEDY: &str = "this node must not vote with this data. If the other members have a quorum, start it with an \
-                      empty DATA_DIR: it replaces its old member and copies the state from them";
 
 fn refusal(folder: &Path) -> String {
     Disk::open(folder).err().expect("a refusal").to_string()

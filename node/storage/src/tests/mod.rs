@@ -5,7 +5,13 @@ mod permissions;
 mod random_logs;
 pub(crate) mod recorder;
 mod released_codec;
+mod salvage;
 mod workload;
+
+pub(crate) const REMEDY: &str = "this node must not vote with this data. If the other members have a quorum, start it with an \
+    empty DATA_DIR: it replaces its old member and copies the state from them. Without such members, keep the folder, save \
+    its valid part with `ratelimiter backup FILE --from DIR --salvage`, and run `ratelimiter restore` with that file or a \
+    newer backup";
 
 const SCRATCH_PREFIX: &str = "quorate-scratch-";
 
