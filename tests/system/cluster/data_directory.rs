@@ -1,6 +1,7 @@
 //! A node's data directory is not where the node expects it: at the start, or while the node runs.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 
 use quorate_harness::backups::{Invocation, LIMIT, charge, paid_cluster};
 use quorate_harness::client::{Client, Outcome};
@@ -44,6 +45,24 @@ async fn new_node_starts_in_the_working_directory_of_a_stopped_one() {
         node.start();
         node.wait_until_ready().await;
         node.kill();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_data_and_backups_are_closed_to_other_users() {
+    let cluster = ClusterBuilder::new(1).build().await;
+    let (node, top) = (cluster.node(0), cluster.dir().join("new"));
+    node.set("DATA_DIR", "./new/node");
+    cluster.start_nodes(..).await;
+    Invocation::of(&format!("backup {}/backups/ --server {}", top.display(), node.admin())).bytes().await;
+    node.stop().await;
+    Invocation::of(&format!("restore {0}/backups/ --members 1 --data-dir {0}/restored", top.display())).bytes().await;
+    assert_eq!(fs::read_dir(&top).unwrap().count(), 3);
+    let mut paths = vec![top];
+    while let Some(path) = paths.pop() {
+        let expected = if path.is_dir() { 0o700 } else { 0o600 };
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, expected, "{}", path.display());
+        paths.extend(fs::read_dir(path).into_iter().flatten().map(|entry| entry.unwrap().path()));
     }
 }
 

@@ -2,15 +2,14 @@
 //!
 //! It is written in place, because it may be a mount point. Until it is complete, its identity refuses every start.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_limits::Frozen;
 use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::consensus::{RESTORED_AT, store_snapshot};
-use quorate_node_storage::{Disk, Identity, OpenError, read_identity};
+use quorate_node_storage::{Disk, Identity, OpenError, create_private_folder, read_identity};
 
 use super::stop_signals::{STOPPED, StopSignals};
 
@@ -34,7 +33,7 @@ pub(super) async fn create(dir: &Path, state: Frozen) -> Result<(), String> {
         format!("cannot write {}: {error}; nothing was restored. Check the path and the free disk space", dir.display())
     };
     let existed = check_unused(dir)?;
-    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(|error| failed(&error))?;
+    create_private_folder(dir).map_err(|error| failed(&error))?;
     let (disk, _lock) = match Disk::open(dir) {
         Ok(opened) => opened,
         Err(OpenError::InUse(_)) => return Err(not_empty(dir)),

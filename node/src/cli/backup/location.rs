@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
+use quorate_node_storage::create_private_folder;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::local_file::NewFile;
@@ -121,7 +122,7 @@ impl Location {
     /// A file in this series. Creates a directory that does not exist yet.
     pub fn new_child(&self, name: &str) -> Result<Self, String> {
         if let Self::Local(dir) = self {
-            fs::create_dir_all(dir).map_err(|error| self.failed("create", error))?;
+            create_private_folder(dir).map_err(|error| self.failed("create", error))?;
         }
         Ok(self.child(name))
     }
