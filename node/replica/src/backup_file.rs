@@ -45,6 +45,9 @@ pub struct Header {
     /// The [id](Self::id) of the backup from which the cluster was started, in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<String>,
+    /// What is lost, if the state is from a damaged data directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub salvaged: Option<String>,
 }
 
 impl Header {
@@ -62,6 +65,7 @@ impl Header {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level: state.feature_level(),
             restored_from: state.restored_from().map(hex),
+            salvaged: None,
         }
     }
 
@@ -285,6 +289,7 @@ mod tests {
             version,
             feature_level: 3,
             restored_from: None,
+            salvaged: None,
         }
     }
 

@@ -62,6 +62,7 @@ mod redis;
 mod released_data;
 mod released_names;
 mod reservations_guide;
+mod salvage;
 mod saved_files;
 mod security;
 mod slow_nodes;

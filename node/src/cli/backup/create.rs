@@ -17,6 +17,7 @@ use serde_json::json;
 use super::describe::header_lines;
 use super::location::{Location, Pieces, Target, Writer, unless_silent};
 use super::read_ahead::ReadAhead;
+use super::salvage::salvage;
 use super::series;
 use super::stop_signals::{STOPPED, StopSignals};
 use crate::cli::admin_client::{ADMIN_PORT, Server, ServerArgs, parse, reason};
@@ -30,6 +31,7 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
 const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args, Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are the flags of a command")]
 pub struct BackupArgs {
     /// A file, - for the standard output, or s3://BUCKET/KEY. With a / at the end it is a directory or prefix, in which the
     /// backup is named by its time
@@ -41,6 +43,9 @@ pub struct BackupArgs {
     /// Reads the data directory of a stopped node, instead of asking a running one
     #[arg(long, value_name = "DIR")]
     pub from: Option<PathBuf>,
+    /// With --from: if the directory is damaged, saves its valid part and says what is lost
+    #[arg(long, requires = "from", conflicts_with = "keep")]
+    pub salvage: bool,
     /// After a success, deletes all but this many backups of this cluster in the directory or prefix
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..), conflicts_with = "dry_run")]
     pub keep: Option<u16>,
@@ -58,6 +63,11 @@ pub struct BackupArgs {
 pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
     let Some(path) = &args.file else { return dry_run(args).await };
     let (location, is_series) = match Target::parse(path)? {
+        Target::Series(series) if args.salvage => {
+            return Err(Failure::Invalid(vec![format!(
+                "--salvage needs the name of a file: in {series}, a restore could take it for the newest whole backup"
+            )]));
+        }
         Target::Series(series) => (series, true),
         Target::File(file) if args.keep.is_none() => (file, false),
         Target::File(file) => {
@@ -68,7 +78,7 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
     };
     let progress = Progress::of(format!("backing up to {location}"));
     let pieces = match &args.from {
-        Some(dir) => read_directory(dir)
+        Some(dir) => read_directory(dir, args.salvage)
             .await
             .map(|(header, state)| stream::iter(backup_file::encode(&header, state)).map(Ok).boxed())?,
         None => download(args).await?,
@@ -95,7 +105,11 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
 
 async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
     let _progress = Progress::of("reading the state".to_owned());
-    let header = if let Some(dir) = &args.from { read_directory(dir).await?.0 } else { header_of_node(args).await? };
+    let header = if let Some(dir) = &args.from {
+        read_directory(dir, args.salvage).await?.0
+    } else {
+        header_of_node(args).await?
+    };
     if args.json {
         print_body(json!(header).to_string().as_bytes());
     } else {
@@ -177,8 +191,17 @@ async fn download(args: &BackupArgs) -> Result<Pieces, Failure> {
     Ok(unless_silent(pieces.boxed()).map_err(interrupted).boxed())
 }
 
-async fn read_directory(dir: &Path) -> Result<(Header, Frozen), Failure> {
+async fn read_directory(dir: &Path, may_salvage: bool) -> Result<(Header, Frozen), Failure> {
     let _lock = stopped_node::lock(dir)?;
+    let failure = match Box::pin(read_intact(dir)).await {
+        Err(failure) if may_salvage => failure,
+        result => return result,
+    };
+    let salvaged = Box::pin(salvage(dir)).await;
+    salvaged.map_err(|error| Failure::Failed(format!("cannot salvage {}: {error}", dir.display())))?.ok_or(failure)
+}
+
+async fn read_intact(dir: &Path) -> Result<(Header, Frozen), Failure> {
     let identity = read_identity(dir).map_err(Failure::of)?;
     let unused =
         || Failure::Failed(format!("{} has no state of a cluster; give the data directory of a member", dir.display()));
@@ -194,8 +217,9 @@ fn report(file: &Location, summary: &Summary, is_json: bool) {
     let mut fields = json!(summary);
     fields["file"] = json!(file.to_string());
     let (node, cluster) = (escaped(&header.node), escaped(&header.cluster));
+    let saved = if header.salvaged.is_some() { "salvaged" } else { "saved" };
     let line = format!(
-        "saved to {file}: {bytes} bytes, from {node} of cluster {cluster}, up to entry {} of term {}",
+        "{saved} to {file}: {bytes} bytes, from {node} of cluster {cluster}, up to entry {} of term {}",
         header.index, header.term
     );
     match (file.is_stream(), is_json) {

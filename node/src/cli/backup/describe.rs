@@ -80,6 +80,13 @@ pub(super) fn header_lines(header: &Header) -> String {
 
 /// What a cluster that is restored from this backup does not know.
 pub(super) fn what_it_lacks(header: &Header) -> String {
+    if let Some(loss) = &header.salvaged {
+        return format!(
+            "whatever the cluster decided after entry {}; it was salvaged from a damaged directory: {}",
+            header.index,
+            escaped(loss)
+        );
+    }
     if header.stale {
         return format!(
             "whatever the cluster decided after entry {}; no leader has confirmed that this node was up to date",

@@ -14,6 +14,7 @@ mod s3;
 mod s3_connector;
 mod s3_proxy;
 mod s3_variables;
+mod salvage;
 mod series;
 mod stop_signals;
 

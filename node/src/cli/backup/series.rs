@@ -176,6 +176,7 @@ mod tests {
             version: "0.4.0".to_owned(),
             feature_level: 4,
             restored_from: None,
+            salvaged: None,
         };
         Entry { name: name_of(&header), header }
     }
