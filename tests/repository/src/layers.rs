@@ -16,6 +16,7 @@ fn crates_have_no_cycles_and_use_lower_layers_only() {
         "node/server",
         "node/replica",
         "node/network",
+        "node/storage",
         "client",
         "operator",
     ];
