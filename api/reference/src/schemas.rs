@@ -165,16 +165,23 @@ fn remove_null(field: &mut Value) {
 mod tests {
     use super::*;
 
-    /// Those of release 0.4.0, which include those of all earlier releases.
+    /// Those of release 0.5.0, which include those of all earlier releases.
     const RELEASED: &str = "\
-        AccountDeleted AcquireLock AcquiredLock Adjust Adjusted Adjustment Algorithm Batch BatchAnswer BindingCost \
-        BindingList BindingView Bucket Check CheckAnswer Cluster Combined CombinedAnswer Costs Decommission Denied \
-        Duration Error Event EventList Explanation HeldLock Hold Holds Id KeyMatch KeySource LimitRef Lock LockOwner \
-        LockTime Locks MissedEvents NewBucket OverrideBatch OverrideDigests OverrideList OverrideOwner OverrideView \
-        Owner Period PeriodList PolicyList PolicySet PolicyView Problem QuotaBinding QuotaOverride QuotaPolicy \
-        RaftStats RateError RateReset RateResult RateStanding Readiness RenewHold RenewLock RenewLockOwner \
-        RenewedLockOwner Report ResetAt Revision Settings Settle Settled StartsOn TimeZone UnusedCosts Usage \
-        Warnings";
+        AccountDeleted AccountsSpec AcquireLock AcquiredLock AddressSpec Adjust Adjusted Adjustment AdjustmentList \
+        Algorithm AppliedPolicy Autopilot AutopilotWait BackupHeader Batch BatchAnswer BindingCost BindingList \
+        BindingView BootstrapAnswer BootstrapBody Bucket BucketList Check CheckAnswer CheckResult ClientUsage \
+        Cluster ClusterRef Combined CombinedAnswer CombinedResponse Costs Decommission DecommissionState Denied \
+        Duration Entry Error ErrorCode Event EventList ExplainedBinding ExplainedKey ExplainedLimit Explanation \
+        Fault Figures GivenLimit Health HeldCharge HeldLock Hello Hold Holds Id InitialMember Intent IntentAction \
+        KeyMatch KeySource KeySpec LimitRef LimitSpec LimitState ListedReservation LoadedKeys Lock LockOwner \
+        LockTime Locks Member Metadata MissedEvents ModelWeights NamespaceDigest NewBucket ObjectLimit OtherPolicy \
+        OverrideBatch OverrideDigests OverrideLimit OverrideList OverrideOwner OverrideSpec OverrideState \
+        OverrideStatus OverrideView Owner Period PeriodList PolicyList PolicyRef PolicySet PolicyUsage PolicyView \
+        Problem QuotaBinding QuotaBindingSpec QuotaOverride QuotaOverrideSpec QuotaPolicy QuotaPolicySpec RaftStats \
+        RateError RateReset RateResult RateStanding Readiness Released ReleasedLockOwner RenewHold RenewLock \
+        RenewLockOwner RenewedLockOwner Report ReportAnswer Reservation ResetAt RestoreAnswer Revision Role Settings \
+        Settle Settled SettledCost StartsOn TargetRef ThresholdReached TimeZone TransferAnswer TransferBody \
+        UnusedCosts Usage Warning Warnings Written";
 
     #[test]
     fn released_components_keep_their_names() {
