@@ -83,6 +83,13 @@ impl FileSnapshotStore {
     }
 }
 
+impl Drop for FileSnapshotStore {
+    fn drop(&mut self) {
+        // The last image refers back to the store, so its file would stay open.
+        self.0.last.lock().take();
+    }
+}
+
 fn remove_leftovers(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

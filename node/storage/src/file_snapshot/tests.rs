@@ -129,3 +129,13 @@ async fn huge_snapshot_file_is_refused_before_it_is_read() {
     file.set_len(1 << 42).unwrap();
     assert!(load(folder.path()).await.unwrap_err().contains("another length"));
 }
+
+#[tokio::test]
+async fn dropped_store_closes_its_snapshot() {
+    let folder = tempfile::tempdir().unwrap();
+    save(folder.path(), b"an image").await;
+    let store = FileSnapshotStore::open(folder.path()).unwrap();
+    let image = Arc::downgrade(&store.last().await.unwrap().unwrap());
+    drop(store);
+    assert!(image.upgrade().is_none());
+}
