@@ -11,13 +11,19 @@ use openraft_rt::AsyncRuntime as _;
 use quorate_node_platform::Platform;
 
 use super::RaftOf;
+use super::roles::RoleChanges;
 
 /// Ends with consensus.
-pub async fn send_while_leading<P: Platform>(raft: RaftOf<P>, is_quiet: Arc<AtomicBool>, interval: Duration) {
-    let mut server = raft.server_metrics();
+pub async fn send_while_leading<P: Platform>(
+    raft: RaftOf<P>,
+    mut roles: RoleChanges<P>,
+    is_quiet: Arc<AtomicBool>,
+    interval: Duration,
+) {
+    let server = raft.server_metrics();
     loop {
-        while server.borrow_and_update().state != ServerState::Leader {
-            if server.changed().await.is_err() {
+        while server.borrow_watched().state != ServerState::Leader {
+            if roles.changed().await.is_err() {
                 return;
             }
         }
@@ -26,6 +32,6 @@ pub async fn send_while_leading<P: Platform>(raft: RaftOf<P>, is_quiet: Arc<Atom
         }
         // In a quiet cluster no load delays a heartbeat, so half of them are enough.
         let interval = if is_quiet.load(Ordering::Relaxed) { 2 * interval } else { interval };
-        P::Rt::select2(server.changed(), P::next_round(interval)).await;
+        P::Rt::select2(roles.changed(), P::next_round(interval)).await;
     }
 }

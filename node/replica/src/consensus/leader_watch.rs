@@ -44,7 +44,7 @@ const GIVE_WAY_FOR: Duration = Duration::from_millis(30);
 impl<P: Platform> Consensus<P> {
     /// Watches each leader that this node follows as a voter. Ends with consensus.
     pub(super) async fn watch_leaders(self) {
-        let mut server = self.raft.server_metrics();
+        let mut roles = self.roles.clone();
         loop {
             let followed = self.followed();
             let watch = async {
@@ -59,7 +59,7 @@ impl<P: Platform> Consensus<P> {
             let mut has_stopped = false;
             let changed = async {
                 while !has_stopped && self.followed() == followed {
-                    has_stopped = server.changed().await.is_err();
+                    has_stopped = roles.changed().await.is_err();
                 }
             };
             P::Rt::select2(Box::pin(changed), Box::pin(watch)).await;

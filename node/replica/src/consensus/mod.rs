@@ -22,6 +22,7 @@ mod network;
 mod pauses;
 mod raft_requests;
 mod receiver;
+mod roles;
 mod snapshot_schedule;
 mod state;
 mod stored;
@@ -61,7 +62,7 @@ pub mod openraft_side {
 }
 
 use quorate_node_platform::{Platform, long_work};
-use quorate_node_storage::{Disk, LogId, invalid};
+use quorate_node_storage::{Disk, LogId, RESTORE, invalid};
 
 use self::leader_contact::LeaderContact;
 use self::log_adapter::LogAdapter;
@@ -69,6 +70,7 @@ use self::log_bounds::keep_bounds;
 use self::machine::Machine;
 use self::network::Network;
 use self::receiver::Receiver;
+use self::roles::RoleChanges;
 use self::types::{CommittedLeaderId, Proposal, Types};
 use crate::peers::Link;
 use crate::span::{Span, in_span};
@@ -166,6 +168,7 @@ pub struct NotLeader {
 #[derive(Clone)]
 pub struct Consensus<P: Platform> {
     raft: RaftOf<P>,
+    roles: RoleChanges<P>,
     log: LogAdapter<P>,
     state: Arc<State>,
     clock: Arc<ClusterClock<P>>,
@@ -204,7 +207,7 @@ impl<P: Platform> Consensus<P> {
         });
         let log = LogAdapter::<P>::new(Arc::clone(&disk.log), observe);
         let config = Arc::new(tuning.config()?);
-        let network = Network::new(Arc::clone(&link), Arc::clone(&state), piece_bytes);
+        let network = Network::new(Arc::clone(&link), Arc::clone(&state), piece_bytes, tuning.election_min);
         let raft = Raft::new(link.me(), config, network, log.clone(), machine)
             .await
             .map_err(|fatal| io::Error::other(fatal.to_string()))?;
@@ -214,10 +217,22 @@ impl<P: Platform> Consensus<P> {
         // Longer than a healthy leader is ever silent, and well below two election timeouts.
         let silence_max = tuning.election_max * 3 / 2;
         let (leader_contact, is_quiet) = (Arc::default(), Arc::default());
-        P::spawn(heartbeats::send_while_leading(raft.clone(), Arc::clone(&is_quiet), tuning.heartbeat));
+        let roles = roles::watch(&raft);
+        P::spawn(heartbeats::send_while_leading(raft.clone(), roles.clone(), Arc::clone(&is_quiet), tuning.heartbeat));
         let early_elections = Arc::default();
-        let this =
-            Self { raft, log, state, clock, link, receiver, leader_contact, early_elections, is_quiet, silence_max };
+        let this = Self {
+            raft,
+            roles,
+            log,
+            state,
+            clock,
+            link,
+            receiver,
+            leader_contact,
+            early_elections,
+            is_quiet,
+            silence_max,
+        };
         P::spawn(this.clone().watch_leaders());
         Ok(this)
     }
@@ -266,14 +281,13 @@ impl<P: Platform> Consensus<P> {
     /// Waits for a leader other than `known`. Returns the last leader that this node knows of, which may have failed
     /// since.
     pub async fn leader_other_than(&self, known: Option<u64>) -> Option<u64> {
-        // Only the server's metrics: the others change with every entry, and would wake every pending part.
-        let mut server = self.raft.server_metrics();
+        let mut roles = self.roles.clone();
         loop {
-            let leader = server.borrow_watched().current_leader;
+            let leader = self.last_leader();
             if leader.is_some() && leader != known {
                 return leader;
             }
-            if server.changed().await.is_err() {
+            if roles.changed().await.is_err() {
                 // Consensus has stopped, so there will be no leader.
                 std::future::pending::<()>().await;
             }
@@ -401,10 +415,9 @@ impl<P: Platform> Consensus<P> {
     }
 
     async fn stopped(&self) -> String {
-        // The server's metrics change rarely. They end with the core, which has put its reason into the full metrics by
-        // then.
-        let mut server = self.raft.server_metrics();
-        while server.changed().await.is_ok() {}
+        // The changes end with the core, which has put its reason into the metrics by then.
+        let mut roles = self.roles.clone();
+        while roles.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
             Ok(()) => "consensus has stopped".to_owned(),
@@ -473,7 +486,7 @@ pub fn check_snapshot(snapshot: Option<LogId>, purged: Option<LogId>) -> io::Res
     let reason = format!(
         "snapshot.bin contains everything up to {}, but the log begins after {}: the snapshot is an older copy. \
          Restore the original data folder. Otherwise start this node with an empty DATA_DIR: it replaces its old \
-         member and copies the state from the others",
+         member and copies the state from the others. {RESTORE}",
         name(snapshot),
         name(purged)
     );
@@ -493,7 +506,7 @@ mod tests {
         for (snapshot, part) in [(None, "up to nothing"), (at(4), "up to entry 4 of term 3")] {
             let refusal = check_snapshot(snapshot, at(5)).unwrap_err().to_string();
             assert!(refusal.contains(part) && refusal.contains("after entry 5 of term 3"), "{refusal}");
-            assert!(refusal.contains("empty DATA_DIR"), "{refusal}");
+            assert!(refusal.contains("empty DATA_DIR") && refusal.ends_with(RESTORE), "{refusal}");
         }
     }
 }

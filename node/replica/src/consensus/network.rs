@@ -47,6 +47,8 @@ pub struct Network<P: Platform> {
     state: Arc<State>,
     acknowledged: Arc<Acknowledged>,
     piece_bytes: usize,
+    /// openraft sends a follower its next heartbeat only when the last has ended. That must happen before its election is due.
+    heartbeat_timeout: Duration,
 }
 
 /// openraft's connection to one node.
@@ -57,8 +59,8 @@ pub struct RaftConnection<P: Platform> {
 }
 
 impl<P: Platform> Network<P> {
-    pub(super) fn new(link: Arc<Link<P>>, state: Arc<State>, piece_bytes: usize) -> Self {
-        Self { link, state, acknowledged: Arc::default(), piece_bytes }
+    pub(super) fn new(link: Arc<Link<P>>, state: Arc<State>, piece_bytes: usize, heartbeat_timeout: Duration) -> Self {
+        Self { link, state, acknowledged: Arc::default(), piece_bytes, heartbeat_timeout }
     }
 
     fn connection(&self, target: u64, node: &Member, lane: Lane) -> RaftConnection<P> {
@@ -136,8 +138,7 @@ impl<P: Platform> RaftConnection<P> {
         ahead: Ahead,
         limit: Duration,
     ) -> Result<AppendAnswer, RPCError<Types<P>>> {
-        // openraft sends the next heartbeat only when this one has ended, so a longer wait would leave the follower without any.
-        let limit = if self.lane == Lane::Log { limit.max(APPEND_TIMEOUT) } else { limit };
+        let limit = if self.lane == Lane::Log { limit.max(APPEND_TIMEOUT) } else { self.network.heartbeat_timeout };
         // The appends ahead of it use the link first, and their flush may have begun without it.
         let limit = if ahead.appends == 0 { limit } else { 2 * limit + travel_time(ahead.bytes) };
         let before = self.network.acknowledged.so_far(self.target, append.vote);

@@ -104,7 +104,10 @@ impl<P: Platform> Receiver<P> {
         if let Some(other) = incoming.as_ref().filter(|other| piece.vote.term < other.vote.term) {
             return Ok(Received::Outvoted(other.vote));
         }
-        if piece.offset == 0 {
+        let is_same =
+            |of: &Incoming<P>| (of.from, of.vote, of.total, of.crc) == (from, piece.vote, piece.total, piece.crc);
+        // openraft begins again after each lapse of its lease, which a slow transfer can cause. So the same snapshot continues.
+        if piece.offset == 0 && !incoming.as_ref().is_some_and(is_same) {
             // Delete the previous attempt first, to free its disk space.
             *incoming = None;
             self.check_space(piece.total)?;
@@ -112,9 +115,7 @@ impl<P: Platform> Receiver<P> {
             *incoming =
                 Some(Incoming { at: P::now(), from, vote: piece.vote, total: piece.total, crc: piece.crc, image });
         }
-        let is_same =
-            |of: &&mut Incoming<P>| (of.from, of.vote, of.total, of.crc) == (from, piece.vote, piece.total, piece.crc);
-        let Some(Incoming { image, at, .. }) = incoming.as_mut().filter(is_same) else {
+        let Some(Incoming { image, at, .. }) = incoming.as_mut().filter(|it| is_same(it)) else {
             return Ok(Received::Wanted(0));
         };
         *at = P::now();

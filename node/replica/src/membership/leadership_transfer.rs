@@ -1,17 +1,17 @@
 //! Leadership transfer: stop proposing, wait until a successor has the whole log, and let it lead.
 //!
 //! Until the successor is notified the transfer can be undone, and it is when no voter catches up in time. From then on
-//! this leader can no longer propose (openraft follows section 3.10 of Raft's dissertation), so it keeps notifying
-//! successors. If none takes over, openraft starts an election, which this node may win.
+//! this leader can no longer propose (openraft follows section 3.10 of Raft's dissertation).
+//! If the successor does not take over, openraft starts an election, which this node may win.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_node_platform::Platform;
 use tokio::sync::{Mutex, oneshot};
-use tracing::{info, warn};
+use tracing::info;
 
-use crate::consensus::{Consensus, LeaderQueue};
+use crate::consensus::{Consensus, LeaderQueue, Leadership};
 
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -29,6 +29,8 @@ pub enum TransferError {
     PendingProposals,
     #[error("no other voter caught up in time; this node remains the leader")]
     NobodyCaughtUp,
+    #[error("the successor did not take over in time; this node remains the leader")]
+    ElectedAgain,
     #[error("this node is no longer the leader")]
     LeadershipLost,
     #[error("there is no other voter that can take over")]
@@ -98,31 +100,33 @@ impl<P: Platform> LeadershipTransfer<P> {
         if P::timeout(TRANSFER_TIMEOUT, self.queue.idle()).await.is_none() {
             return Err(TransferError::PendingProposals);
         }
-        let mut notified_under = None;
         while let Some(leadership) = self.consensus.leadership().filter(|_| self.consensus.is_running()) {
-            let is_notified = notified_under == Some(leadership);
-            // The requested voter may have failed by now, so accept any after the deadline.
-            match self.successor(target.filter(|_| notified_under.is_none() || P::now() < until)) {
-                Ok(Some(successor)) => {
-                    info!(to = format!("{successor:016x}"), "transferring leadership");
-                    self.consensus.transfer_leader(successor).await.map_err(TransferError::Consensus)?;
-                    notified_under = Some(leadership);
-                    let next = self.consensus.leader_other_than(Some(me));
-                    if let Some(Some(leader)) = P::timeout(self.election_max * 2, next).await {
-                        return Ok(leader);
-                    }
-                    warn!("no voter took over the leadership; trying again");
-                }
-                Err(reason) if !is_notified => return Err(reason),
-                _ if !is_notified && P::now() >= until => {
-                    return Err(TransferError::NobodyCaughtUp);
-                }
-                _ => {}
+            match self.successor(target)? {
+                Some(successor) => return self.hand_over(leadership, successor).await,
+                None if P::now() >= until => return Err(TransferError::NobodyCaughtUp),
+                None => P::sleep(POLL_INTERVAL).await,
             }
-            P::sleep(POLL_INTERVAL).await;
         }
         let leader = self.consensus.leader().filter(|leader| *leader != me);
         leader.ok_or(TransferError::LeadershipLost)
+    }
+
+    /// Notifies the successor, and waits for the next leader.
+    async fn hand_over(&self, leadership: Leadership, successor: u64) -> Result<u64, TransferError> {
+        info!(to = format!("{successor:016x}"), "transferring leadership");
+        self.consensus.transfer_leader(successor).await.map_err(TransferError::Consensus)?;
+        let (me, until) = (self.consensus.link().me(), P::now() + 2 * self.election_max);
+        while self.consensus.is_running() {
+            if let Some(Some(leader)) = P::timeout(POLL_INTERVAL, self.consensus.leader_other_than(Some(me))).await {
+                return Ok(leader);
+            }
+            match self.consensus.leadership() {
+                Some(current) if current != leadership => return Err(TransferError::ElectedAgain),
+                None if P::now() >= until => return Err(TransferError::LeadershipLost),
+                _ => {}
+            }
+        }
+        Err(TransferError::Stopped)
     }
 
     /// The voter that can take over because it has the whole log; `None` while there is none.

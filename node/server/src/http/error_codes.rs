@@ -98,6 +98,7 @@ impl HasCode for TransferError {
             | Self::Continues
             | Self::PendingProposals
             | Self::NobodyCaughtUp
+            | Self::ElectedAgain
             | Self::NoOtherVoter
             | Self::Consensus(_) => ErrorCode::TransferFailed,
         }

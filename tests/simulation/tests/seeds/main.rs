@@ -6,6 +6,7 @@ mod credit;
 mod durations;
 mod elections;
 mod idle;
+mod leadership;
 mod outages;
 
 use std::ops::Range;

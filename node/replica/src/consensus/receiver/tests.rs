@@ -72,12 +72,13 @@ async fn pieces_out_of_order_or_repeated_form_the_whole_snapshot() {
 }
 
 #[tokio::test]
-async fn restarted_transfer_discards_the_pieces_received_before() {
+async fn restarted_transfer_continues_the_same_snapshot_and_discards_another() {
     let (folder, receiver) = receiver();
-    take(&receiver, LEADER, 0, 9).await;
-    assert_eq!(next_offset(take(&receiver, LEADER, 0, 5).await), 5);
+    receiver.take(LEADER.0, SnapshotPiece { crc: 7, ..piece(LEADER, 0, 11) }).await.unwrap();
+    assert_eq!(next_offset(take(&receiver, LEADER, 0, 9).await), 9);
+    assert_eq!(next_offset(take(&receiver, LEADER, 0, 5).await), 9);
     assert_eq!(folder.path().read_dir().unwrap().count(), 1);
-    assert_complete(take(&receiver, LEADER, 5, 13).await).await;
+    assert_complete(take(&receiver, LEADER, 9, 13).await).await;
 }
 
 #[tokio::test]
@@ -130,7 +131,7 @@ async fn snapshot_is_accepted_if_it_fits_on_the_disk_whatever_its_size() {
             "the snapshot itself has used the space"
         );
 
-        let refusal = receiver.take(LEADER.0, first()).await.unwrap_err();
+        let refusal = receiver.take(LEADER.0, SnapshotPiece { crc: 7, ..first() }).await.unwrap_err();
         assert!(quorate_node_storage::is_full(&refusal), "{refusal}");
         let message = refusal.to_string();
         for part in [
