@@ -372,11 +372,9 @@ impl ClientBuilder {
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-
     use http::Method;
     use parking_lot::Mutex;
-    use quorate_harness::cluster::{ClusterBuilder, DATA_PORT, TIMEOUT, eventually};
+    use quorate_harness::cluster::{TIMEOUT, eventually};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -384,13 +382,13 @@ mod tests {
 
     #[tokio::test]
     async fn name_with_one_address_is_followed_although_its_old_address_still_answers() {
-        // It is never started, and only keeps other tests away from the addresses.
-        let cluster = ClusterBuilder::new(1).build().await;
-        let [old, new] = [100, 101].map(|host| SocketAddr::from((cluster.spare_address(host), DATA_PORT)));
-        for (address, name) in [(old, "old"), (new, "new")] {
-            let routes = axum::Router::new().fallback(async move || name);
-            tokio::spawn(axum::serve(TcpListener::bind(address).await.unwrap(), routes).into_future());
-        }
+        let serve = async |name: &'static str| {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap();
+            tokio::spawn(axum::serve(listener, axum::Router::new().fallback(async move || name)).into_future());
+            address
+        };
+        let (old, new) = (serve("old").await, serve("new").await);
         let address = Arc::new(Mutex::new(old));
         let record = Arc::clone(&address);
         let resolver = move |_: &Origin| -> Resolved { Box::pin(std::future::ready(Ok(vec![*record.lock()]))) };

@@ -39,7 +39,7 @@ async fn check_admits_the_limit() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn authorize_admits_the_limit() {
-    let authorize = async |node: &Node| get(node, "/v1/authorize?timeout=10s", "x-client-id", "authorize").await.status;
+    let authorize = async |node: &Node| get(node, "/v1/authorize?timeout=3s", "x-client-id", "authorize").await.status;
     assert_eq!(on_each_node(&*cluster().await, authorize).await, [200, 200, 429]);
 }
 

@@ -73,6 +73,7 @@ impl Server {
                 };
                 let accepted = match accepted {
                     Ok(accepted) => accepted,
+                    Err(error) if error.kind() == std::io::ErrorKind::ConnectionAborted => continue,
                     Err(error) => {
                         WARNINGS.lock().log_error(&port, &error);
                         tokio::time::sleep(ACCEPT_PAUSE).await;

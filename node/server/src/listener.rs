@@ -44,7 +44,8 @@ impl Listener {
         match self {
             Self::Tcp(listener, tls) => {
                 let (stream, from) = listener.accept().await?;
-                stream.set_nodelay(true)?;
+                // On macOS it fails if the client has already reset the connection, which is no failure of the port.
+                let _ = stream.set_nodelay(true);
                 // The kernel closes an HTTP/1 connection whose client reads nothing.
                 os().bound_sending(&stream, unread, UNSENT_BYTES_MAX)?;
                 Ok(Accepted::Tcp(stream, from, tls.clone()))

@@ -195,8 +195,9 @@ async fn garbage_closes_the_connection_and_the_server_keeps_running() {
     let cut_off = [&hello[..], &100_u32.to_be_bytes(), &[0; 20]].concat();
     for garbage in [b"GET / HTTP/1.1\r\n\r\n".to_vec(), too_long, cut_off, vec![0], vec![0; 100_000]] {
         let mut stream = TcpStream::connect(&server.address).await.unwrap();
-        stream.write_all(&garbage).await.unwrap();
-        stream.shutdown().await.unwrap();
+        // The server may reset the connection before all is written.
+        let _ = stream.write_all(&garbage).await;
+        let _ = stream.shutdown().await;
         let mut response = Vec::new();
         // The connection ends, with or without an error.
         let _ = stream.read_to_end(&mut response).await;

@@ -10,6 +10,14 @@ use tokio::sync::Mutex;
 use super::host_lock::{HostLock, Share};
 use super::{Cluster, Node, PORTABLE};
 
+fn listen_if_free(address: IpAddr, port: u16) -> Option<TcpListener> {
+    match TcpListener::bind((address, port)) {
+        Ok(listener) => Some(listener),
+        Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => None,
+        Err(error) => panic!("this test needs the address {address}, which Linux has: {error}"),
+    }
+}
+
 /// A /24 of loopback addresses for one cluster. A listener on one of its addresses reserves it.
 pub(super) struct Subnet {
     octets: [u8; 2],
@@ -23,7 +31,7 @@ impl Subnet {
             let number = std::process::id().wrapping_mul(101).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
             // 127.0.x.x stays free for other programs on this host.
             let octets = [u8::try_from(number / 256 % 255).expect("below 255") + 1, number.to_le_bytes()[0]];
-            if let Ok(claim) = TcpListener::bind((Ipv4Addr::new(127, octets[0], octets[1], 254), 21999)) {
+            if let Some(claim) = listen_if_free(Ipv4Addr::new(127, octets[0], octets[1], 254).into(), 21999) {
                 return Self { octets, _claim: claim };
             }
         }
@@ -52,7 +60,7 @@ impl PortRange {
             // The offset stays below 100, the distance between two ports of a node, and above the ports of tests with
             // fixed ports.
             let offset = u16::try_from(number).expect("below 29") * u16::from(Self::NODES) + 10;
-            if let Ok(claim) = TcpListener::bind((address, 21800 + offset)) {
+            if let Some(claim) = listen_if_free(address, 21800 + offset) {
                 return Self { address, offset, _claim: claim };
             }
         }
