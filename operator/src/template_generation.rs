@@ -1,7 +1,7 @@
 //! Generations of the pod template. The template changes only with the limiter's version or when the user asks for it,
 //! never because of another version of the operator. Once pods were created from a generation it never changes, and
 //! anything that a newer limiter needs becomes a new generation. Both generations are released, with the optional fields
-//! of 0.4.0; `tests/golden.rs` has the names of their templates.
+//! of 0.5.0; `tests/golden.rs` has the names of their templates.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 

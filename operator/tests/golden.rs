@@ -174,22 +174,22 @@ fn cluster_with_all_options_matches_its_golden_file() {
 #[test]
 fn pod_templates_of_each_release_keep_their_names() {
     let from_right = json!({"key": "ip", "header": "X-Forwarded-For", "fromRight": 2});
-    for (release, cluster, name) in [
-        ("0.1.0", shortest(), "48d2d0a9543b7723"),
-        ("0.2.0", full(1), "7acefb05619d5f6e"),
-        ("0.2.0", desired(&json!({"version": "0.2.0"})), "ae747e55a81a1f88"),
-        ("0.2.0", secured(), "68500962b1ee37c4"),
-        ("0.3.0", with_options(), "5c1eaf7e36cc448e"),
-        ("0.3.0", desired(&json!({"version": "0.3.0"})), "57d65f7e516f1020"),
-        ("0.4.0", desired(&json!({"version": "0.4.0"})), "9b776545bb6e5079"),
-        (
-            "0.4.0",
-            desired(&json!({"version": "0.4.0", "authorize": {"descriptors": [from_right]}})),
-            "cbcdbb5ce45fc7aa",
-        ),
-    ] {
+    let assert_name = |release: &str, cluster, name: &str| {
         assert_eq!(template_name(&cluster), name, "a template of {release} has changed; add a generation instead");
-    }
+    };
+    assert_name("0.1.0", shortest(), "48d2d0a9543b7723");
+    assert_name("0.2.0", full(1), "7acefb05619d5f6e");
+    assert_name("0.2.0", desired(&json!({"version": "0.2.0"})), "ae747e55a81a1f88");
+    assert_name("0.2.0", secured(), "68500962b1ee37c4");
+    assert_name("0.3.0", with_options(), "5c1eaf7e36cc448e");
+    assert_name("0.3.0", desired(&json!({"version": "0.3.0"})), "57d65f7e516f1020");
+    assert_name("0.4.0", desired(&json!({"version": "0.4.0"})), "9b776545bb6e5079");
+    assert_name(
+        "0.4.0",
+        desired(&json!({"version": "0.4.0", "authorize": {"descriptors": [from_right]}})),
+        "cbcdbb5ce45fc7aa",
+    );
+    assert_name("0.5.0", desired(&json!({"version": "0.5.0"})), "98ab5ac16b575849");
 }
 
 #[test]
