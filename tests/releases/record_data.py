@@ -22,6 +22,7 @@ from typing import Any
 
 import writers
 import writers_0_4
+import writers_0_5
 from release_node import CLUSTER, DATE, LATER_DATE, STATS, Node, Request
 from script import PLACES, Script, calendar_limit, check, policy, put
 
@@ -56,6 +57,11 @@ WRITERS = (
     (writers_0_4.write_periods, (0, 4)),
     (writers_0_4.write_balances, (0, 4)),
     (writers_0_4.write_former_accounts, (0, 4)),
+    (writers_0_5.write_late_usage, (0, 5)),
+    (writers_0_5.write_plans, (0, 5)),
+    (writers_0_5.write_overflows, (0, 5)),
+    (writers_0_5.write_retired_limits, (0, 5)),
+    (writers_0_5.write_binding_sources, (0, 5)),
     (writers_0_4.write_costs, (0, 4)),
     (writers.write_idempotency_keys, (0, 2)),
     (writers.write_queues, (0, 2)),
@@ -97,6 +103,8 @@ def write_state(node: Node, version: tuple[int, ...]) -> Script:
         if version >= (0, 4):
             node = replace(node, date=writers_0_4.DATES[place])
             writers_0_4.write_previous_period(node, place, script)
+        if version >= (0, 5):
+            writers_0_5.write_previous_periods(node, place, script)
         with node.running():
             node.wait_for_leadership()
             if version >= (0, 3):

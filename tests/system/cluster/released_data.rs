@@ -27,7 +27,7 @@ pub fn releases() -> Vec<PathBuf> {
     let is_version = |entry: &fs::DirEntry| entry.file_name().as_encoded_bytes()[0].is_ascii_digit();
     let mut releases: Vec<_> = entries.filter(is_version).map(|entry| entry.path()).collect();
     releases.sort();
-    assert!(releases.len() >= 4, "0.1.0 to 0.4.0 are released, but tests/releases has only {releases:?}");
+    assert!(releases.len() >= 5, "0.1.0 to 0.5.0 are released, but tests/releases has only {releases:?}");
     releases
 }
 
@@ -44,6 +44,9 @@ fn agrees(recorded: &Value, actual: &Value) -> bool {
                 (Some(then), Some(now)) if name.ends_with("Seconds") => (then - now).abs() <= SECONDS_TOLERANCE,
                 // They are listed by date. Each start sets the wall clock back, so a slower run has another order.
                 _ if name == "adjustments" => agrees(&sorted_by_id(recorded), &sorted_by_id(actual)),
+                _ if recorded.is_array() && (name == "lost" || name == "pending") => {
+                    reasons(recorded) == reasons(actual)
+                }
                 _ => agrees(recorded, actual),
             })
         }),
@@ -52,6 +55,11 @@ fn agrees(recorded: &Value, actual: &Value) -> bool {
         }
         _ => recorded == actual,
     }
+}
+
+/// Why a statement is incomplete, without the explanations, which a release may change.
+fn reasons(list: &Value) -> Vec<&str> {
+    list.as_array().unwrap().iter().filter_map(|reason| reason.as_str().unwrap().split(':').next()).collect()
 }
 
 fn sorted_by_id(list: &Value) -> Value {
