@@ -5,14 +5,12 @@
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
 
-version=${PREVIOUS:-0.4.0}
-case $version in
-0.1.0) commit=f76de2e3172a5a518b114c58348744bc09105efb ;;
-0.2.0) commit=66ecf3f90ed46bdf9f18994290aa571964881231 ;;
-0.3.0) commit=c09aee456be746939a98837d2402dd9e00fc4942 ;;
-0.4.0) commit=0c8aef622b7480f3faf61de8b2af95069fa19c96 ;;
-*) echo "PREVIOUS: $version is not a release; use 0.1.0, 0.2.0, 0.3.0 or 0.4.0" >&2 && exit 1 ;;
-esac
+version=${PREVIOUS:-0.5.0}
+if [[ ! -f tests/releases/$version/commit ]]; then
+  echo "PREVIOUS: $version is not a release; use one of: $(cd tests/releases && echo [0-9]*)" >&2
+  exit 1
+fi
+commit=$(<"tests/releases/$version/commit")
 case ${1:-} in
 "") optimized= ;;
 --optimized) optimized=yes ;;
@@ -38,10 +36,33 @@ git archive "$commit" | tar -x -C "$source"
 
 # A release is not linted again.
 unset RUSTC_WORKSPACE_WRAPPER
+# It is compiled only once.
+export CARGO_INCREMENTAL=0
 # With a target directory of its own, it does not replace the programs that other tests are running.
 build_release() {
   CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$target} "$cargo" build --manifest-path "$source/Cargo.toml" \
     --target-dir "$source/target" --bins --package "quorate-node@$version" "$@"
+}
+
+# A release keeps its own Raft library, with the crates that belong to it, and its own allocator. A mixed cluster must show that two
+# versions of Raft work together, and Cargo allows only one version of each in a build.
+own='^(openraft.*|quorum-set|base2histogram|mimalloc|libmimalloc-sys)$'
+
+# Prints our lock file, with the release's entries for its own libraries and for those that we no longer use.
+merged_lock_file() {
+  awk -v RS= -v ORS='\n\n' -F '"' -v own="$own" '
+    NR == FNR { if ($2 !~ own) { shared[$2]; print }; next }
+    !($2 in shared)
+  ' Cargo.lock "$source/Cargo.lock"
+}
+
+# shared_libraries KINDS: prints our direct dependencies of these kinds, with their features, as lines of a manifest.
+shared_libraries() {
+  "$cargo" tree --locked --workspace --edges "$1" --depth 1 --no-dedupe --prefix none --format '{p} {f}' | sort -u |
+    awk -v own="$own" 'NF && $1 !~ /^quorate-/ && $1 !~ own {
+      sub(/ \(proc-macro\)/, ""); sub(/\+.*/, "", $2); gsub(/[^,]+/, "\"&\"", $3)
+      printf "%s = { version = \"=%s\", default-features = false, features = [%s] }\n", $1, substr($2, 2), $3
+    }'
 }
 
 if [[ $optimized ]]; then
@@ -49,26 +70,22 @@ if [[ $optimized ]]; then
   (cd "$source" && build_release --locked --release)
   mv "$source/target/release/ratelimiter" "$output"
 else
-  # It uses the libraries that are compiled for this version. For that it needs the same versions, profiles and features.
-  # Cargo enables the features of all selected packages, so a package that is never built depends on all current crates.
-  cp Cargo.lock "$source"
+  # It uses the other libraries as they are compiled for this version. For that it needs the same versions, profiles and features.
+  # Cargo enables the features of all selected packages, so a package that is never built depends on these libraries.
+  merged_lock_file >"$source/merged.lock"
+  mv "$source/merged.lock" "$source/Cargo.lock"
   sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$source/Cargo.toml"
-  # With the same relative path and times of its files, Cargo takes the stand-in for the one that it has compiled.
-  cp -a node/base2histogram "$source/node"
-  sed -n '/^\[patch/,/^$/p' Cargo.toml >>"$source/Cargo.toml"
-  # The release's own crates are not optimized: that would take longer than its tests run.
-  sed -n '/^quorate-/d; /^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
+  # The release's own crates and its Raft library are not optimized: that would take longer than its tests run.
+  sed -n '/^quorate-/d; /^openraft/d; /^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
   install -D /dev/null "$source/current/src/lib.rs"
   {
     printf 'package = { name = "current", edition = "2024" }\n[dependencies]\n'
-    for crate in client node operator tests/{bench,fuzz,harness,kubernetes,simulation}; do
-      echo "$(sed -n '0,/^name = "\(.*\)"/s//\1/p' "$crate/Cargo.toml") = { path = \"$PWD/$crate\" }"
-    done
-    # It has no library to depend on.
-    sed -n '/dependencies]$/,/^$/s/\.workspace = true//p' tests/system/Cargo.toml | grep -v '^quorate-' |
-      while read -r library; do grep "^$library = " Cargo.toml; done
+    shared_libraries normal,dev
+    echo '[build-dependencies]'
+    shared_libraries build
   } >"$source/current/Cargo.toml"
-  build_release --package "quorate-operator@$version" --package current
+  # Nodes up to 0.4.0 fill tables of 3 million entries in base2histogram when they start.
+  build_release --package "quorate-operator@$version" --package current --config profile.dev.package.base2histogram.opt-level=3
   mv "$source"/target/debug/{ratelimiter,quorate-operator} "$source/helm/quorate" "$output"
 fi
 rm -rf "$source"

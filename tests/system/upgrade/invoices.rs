@@ -45,7 +45,7 @@ fn grant(id: &str, client: &str, name: &str, amount: i64) -> Value {
 }
 
 /// Sends a request that is safe to repeat to the admin port until the cluster answers it with 200. Without a body it is a `GET`.
-async fn admin(node: &Node, path: &str, body: &Value) -> HttpResponse {
+pub async fn admin(node: &Node, path: &str, body: &Value) -> HttpResponse {
     until_answered(&mut node.admin_client(), path, body).await.0.expect_status(200)
 }
 
@@ -207,7 +207,7 @@ async fn from_0_4_use_balances_final_periods_and_exports_are_unchanged() {
 }
 
 /// A time that counts as now.
-const FUTURE: &str = "2999-01-01T00:00:00Z";
+pub const FUTURE: &str = "2999-01-01T00:00:00Z";
 
 /// A request with each of `overflowTo`, `grace`, `refund` and `time`.
 fn credit_and_time_requests() -> [(Method, &'static str, Value); 5] {

@@ -19,6 +19,7 @@ mod accounts;
 mod bindings;
 mod invoices;
 mod level_4_state;
+mod level_5_state;
 mod levels;
 mod under_load;
 

@@ -42,7 +42,7 @@ async fn job(client: &mut Client, number: u64) -> Result<(), String> {
     body(client.send(Method::DELETE, &format!("{lock}?owner=a&token={token}"), Bytes::new()).await).map(drop)
 }
 
-fn body(response: Result<HttpResponse, RequestError>) -> Result<Value, String> {
+pub fn body(response: Result<HttpResponse, RequestError>) -> Result<Value, String> {
     let response = response.map_err(|error| error.to_string())?;
     if response.status == 200 { Ok(response.json()) } else { Err(format!("{}: {}", response.status, response.text())) }
 }

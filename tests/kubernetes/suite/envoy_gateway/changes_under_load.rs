@@ -189,7 +189,11 @@ pub async fn upgrade_of_the_operator_cuts_no_stream(lab: &Lab) {
     pause(DRAINED).await;
     namespace.kubectl("wait quotabindings --all --for condition=Enforced --timeout 2m");
     let generations = namespace.kubectl("get envoyextensionpolicies --output jsonpath={.items[*].metadata.generation}");
-    assert_eq!(generations, "2 1", "only the policy of the route with a named rule gains a target");
+    if std::env::var("QUORATE_PREVIOUS_VERSION").as_deref() == Ok("0.4.0") {
+        assert_eq!(generations, "2 1", "only the policy of the route with a named rule gains a target");
+    } else {
+        assert_eq!(generations, "1 1", "no policy changes");
+    }
     shop.finish_streams().await;
     for streams in streams {
         assert_eq!(streams.join_all().await, [Some(200); 4]);
