@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the cases in tests/clients through all client libraries. Arguments are passed to pytest: `-k 'rust and answers'`.
 # DRIVERS names the drivers to build, by default "go typescript rust". With RATELIMITER_BIN, the node is not built.
-# The topic old_nodes needs a build of that release, so it runs alone, with PREVIOUS=0.3.0.
+# The nodes are those of this tree and of the previous release. PREVIOUS=0.4.0 or 0.3.0 runs only the topics for that release.
 # With CHECK_DURATIONS=1, it instead measures how fast the libraries fail open. That needs an idle machine.
 # shellcheck source=common.sh
 source "$(dirname "$0")/common.sh"
@@ -15,9 +15,9 @@ fi
 if [[ ${CHECK_DURATIONS:-} ]]; then
   selection=(--capture=no load_under_faults.py)
 else
-  tests/previous-release.sh >/dev/null
-  selection=(--deselect 'test_cases.py::test[old_nodes-')
-  [[ ${PREVIOUS:-} != 0.3.0 ]] || selection=(-k old_nodes)
+  previous=$(tests/previous-release.sh)
+  export NODE_RELEASES=${PREVIOUS:-current ${previous##*/}}
+  selection=()
 fi
 
 for driver in ${DRIVERS-go typescript rust}; do

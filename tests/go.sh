@@ -24,22 +24,26 @@ for module in "${modules[@]}"; do
 done
 echo "lint: Go client, gofmt, go vet and staticcheck: ok"
 
-# Runs the integration tests and the documented examples of release 0.4.0 with this library, and compiles its driver.
+# test_released_programs VERSION ARGUMENT…: runs the integration tests and the documented examples of a release with this
+# library, and compiles its driver.
 test_released_programs() {
   # The directory has a fixed name, so that Go's cache of builds applies.
-  local released=$target/go-released
+  local version=$1 released=$target/go-released/$1
+  shift
   rm -rf "$released"
   mkdir -p "$released"
-  git archive 0c8aef622b7480f3faf61de8b2af95069fa19c96 client/go/{README.md,integration,internal} docs/guides/go.md |
+  git archive "$(<"tests/releases/$version/commit")" client/go/{README.md,integration,internal} docs/guides/go.md |
     tar -x -C "$released"
-  cp client/go/{go.mod,*.go} "$released/client/go"
+  cp -r client/go/{go.mod,*.go,quoratetest} "$released/client/go"
   go vet -C "$released/client/go" ./internal/driver
   go test -C "$released/client/go/integration" -count=1 ./... "$@"
 }
 
 echo "== testing"
 # These tests mostly wait, so they run next to the others.
-test_released_programs "$@" 2>&1 | sed 's/^/release 0.4.0: /' &
+for version in 0.4.0 0.5.0; do
+  test_released_programs "$version" "$@" 2>&1 | sed "s/^/release $version: /"
+done &
 released_tests=$!
 status=0
 for module in "${modules[@]}"; do

@@ -1,6 +1,7 @@
 """Loads the files of cases, and runs the cases of one file through several libraries concurrently."""
 
 import asyncio
+import os
 import re
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,7 +35,10 @@ class Trial:
 def load_trials() -> list[Trial]:
     paths = sorted(Path(__file__).with_name("cases").glob("*.yaml"))
     topics = [{"name": path.stem, **yaml.safe_load(path.read_text())} for path in paths]
-    topics += [with_release(topic, topic["alsoRelease"]) for topic in topics if "alsoRelease" in topic]
+    topics += [with_release(topic, release) for topic in topics for release in topic.get("alsoReleases", [])]
+    # tests/clients.sh names the releases that it has built.
+    releases = os.environ.get("NODE_RELEASES", "current").split()
+    topics = [topic for topic in topics if topic.get("release", "current") in releases]
     return [
         Trial(topic, case, library)
         for topic in topics

@@ -1,4 +1,4 @@
-"""Files of the previous release, from the history of this repository."""
+"""Files of earlier releases, from the history of this repository."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from pathlib import Path
 
 from .cluster import REPOSITORY
 
-COMMIT = "0c8aef622b7480f3faf61de8b2af95069fa19c96"
-"""Release 0.4.0."""
+RELEASES = ("0.4.0", "0.5.0")
 
 
-def released_files(path: str, folder: Path) -> Path:
-    """Copies a file or directory of the release into a folder, and returns the copy."""
-    archive = subprocess.run(["git", "archive", COMMIT, path], cwd=REPOSITORY, capture_output=True)
+def released_files(release: str, path: str, folder: Path) -> Path:
+    """Copies a file or directory of a release into a folder, and returns the copy."""
+    commit = (REPOSITORY / "tests/releases" / release / "commit").read_text().strip()
+    archive = subprocess.run(["git", "archive", commit, path], cwd=REPOSITORY, capture_output=True)
     assert archive.returncode == 0, f"{archive.stderr.decode()}; if this clone is shallow, run: git fetch --unshallow"
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
     return folder / path

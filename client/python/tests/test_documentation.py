@@ -19,7 +19,7 @@ from werkzeug.test import Client as Browser
 from quorate import Client, Settled, hashed_key
 
 from .cluster import HTTP, PROGRAM, REPOSITORY, Cluster
-from .released import released_files
+from .released import RELEASES, released_files
 from .waiting import eventually
 
 README = REPOSITORY / "client/python/README.md"
@@ -148,10 +148,11 @@ def test_examples_of_the_guide_print_what_it_shows(
     assert "sk-dora" not in usage()
 
 
+@pytest.mark.parametrize("release", RELEASES)
 def test_examples_of_the_released_guide_still_print_what_it_shows(
-    own_cluster: Cluster, folder: Path, capsys: pytest.CaptureFixture[str]
+    release: str, own_cluster: Cluster, folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    variables = run(released_files("docs/guides/python.md", folder), own_cluster, folder, capsys)
+    variables = run(released_files(release, "docs/guides/python.md", folder), own_cluster, folder, capsys)
     for name in ("client", "admin"):
         variables[name].close()
 

@@ -1,4 +1,4 @@
-"""What the package promises as a whole. `test_documentation.py` also runs the guide of the previous release."""
+"""What the package promises as a whole. `test_documentation.py` also runs the guides of earlier releases."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 import quorate
 
 from .cluster import REPOSITORY
-from .released import released_files
+from .released import RELEASES, released_files
 
 CREATED_BY_CLIENTS = ("Lock", "Reservation")
 
@@ -29,7 +29,7 @@ def public_parts(package: Any) -> Iterator[tuple[str, Any]]:
 
 
 def test_names_and_parameters_of_the_release_still_exist(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    released_files("client/python/src/quorate", tmp_path).rename(tmp_path / "released_quorate")
+    released_files(RELEASES[-1], "client/python/src/quorate", tmp_path).rename(tmp_path / "released_quorate")
     monkeypatch.syspath_prepend(tmp_path)
     current = dict(public_parts(quorate))
     for name, released in public_parts(importlib.import_module("released_quorate")):

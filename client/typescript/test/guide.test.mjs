@@ -1,5 +1,5 @@
 // Installs the packed package in an empty project, and runs there the examples of the guide and the README, and those
-// of the guide of release 0.4.0.
+// of the guides of earlier releases.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -12,9 +12,14 @@ import { promisify } from "node:util";
 import { Client } from "quorate-client";
 import { eventually, freePort, PACKAGE, PATIENCE_MS, startNode, temporaryDirectory } from "./servers.mjs";
 
-const RELEASE_0_4 = "0c8aef622b7480f3faf61de8b2af95069fa19c96";
-const nodes = await Promise.all([startNode(), startNode(), startNode({ isSecure: true })]);
-const [node, nodeOfOldExamples, secure] = nodes;
+/** Each guide begins with these examples, which are programs of their own. */
+const RELEASES = { "0.4.0": ["express", "hono", "route"], "0.5.0": ["express", "hono", "route", "fastify"] };
+const nodes = await Promise.all([
+  startNode(),
+  startNode({ isSecure: true }),
+  ...Object.keys(RELEASES).map(() => startNode()),
+]);
+const [node, secure, ...nodesOfReleases] = nodes;
 const port = await freePort();
 after(() => Promise.all(nodes.map((each) => each.stop())));
 const env = { ...process.env, QUORATE_TOKEN: secure.token, NEXT_TELEMETRY_DISABLED: "1" };
@@ -45,10 +50,14 @@ function blocks(page, language, { url, adminUrl } = node) {
 
 const REPOSITORY = join(PACKAGE, "../..");
 const GUIDE = readFileSync(join(REPOSITORY, "docs/guides/typescript.md"), "utf8");
-const OLD_GUIDE = await run(REPOSITORY, "git", "show", `${RELEASE_0_4}:docs/guides/typescript.md`);
 const README = readFileSync(join(PACKAGE, "README.md"), "utf8");
-const oldBlocks = (language) => blocks(OLD_GUIDE, language, nodeOfOldExamples);
-const [oldExpress, oldHono, oldRoute, ...oldSteps] = oldBlocks("ts");
+const releases = await Promise.all(
+  Object.entries(RELEASES).map(async ([version, programs], index) => {
+    const commit = readFileSync(join(REPOSITORY, "tests/releases", version, "commit"), "utf8").trim();
+    const guide = await run(REPOSITORY, "git", "show", `${commit}:docs/guides/typescript.md`);
+    return { version, programs, commit, oldBlocks: (language) => blocks(guide, language, nodesOfReleases[index]) };
+  }),
+);
 const [express, hono, route, fastify, ...steps] = blocks(GUIDE, "ts");
 const project = temporaryDirectory();
 const install = (cwd) => run(cwd, "npm", "install", "--offline", "--no-audit", "--no-fund", tarball);
@@ -91,9 +100,6 @@ test("examples compile", async () => {
   for (const name of ["@hono", "@types", "express", "fastify", "hono"]) {
     symlinkSync(join(PACKAGE, "node_modules", name), join(project, "node_modules", name));
   }
-  // The types of 0.4.0, for `released.mts`.
-  const archive = `git archive ${RELEASE_0_4}:client/typescript/src --prefix 0.4.0/`;
-  await run(REPOSITORY, "sh", "-c", `${archive} | tar -x -C "$0"`, project);
   cpSync(join(PACKAGE, "test/types"), project, { recursive: true });
   const files = {
     "express.mts": express,
@@ -102,14 +108,21 @@ test("examples compile", async () => {
     "fastify.mts": fastify,
     "steps.mts": steps.join("\n"),
     "readme.mts": blocks(README, "ts").join("\n"),
-    "old-express.mts": oldExpress,
-    "old-hono.mts": oldHono,
-    "old-route.mts": oldRoute,
-    "old-steps.mts": oldSteps.join("\n"),
   };
+  for (const { version, programs, commit, oldBlocks } of releases) {
+    // Its types, for `released-VERSION.mts`.
+    const archive = `git archive ${commit}:client/typescript/src --prefix ${version}/`;
+    await run(REPOSITORY, "sh", "-c", `${archive} | tar -x -C "$0"`, project);
+    // These sources were written for other options of the compiler, and only their declarations matter.
+    await run(join(project, version), "sh", "-c", "sed -i '1i // @ts-nocheck' *.ts");
+    const examples = oldBlocks("ts");
+    for (const name of programs) files[`${name}-${version}.mts`] = examples.shift();
+    files[`steps-${version}.mts`] = examples.join("\n");
+  }
   write(project, files);
   const libraries = ["--lib", "es2023,es2024.string,dom", "--skipLibCheck"];
-  await tsc(...libraries, "frameworks.mts", "released.mts", ...Object.keys(files));
+  const releasedTypes = releases.map(({ version }) => `released-${version}.mts`);
+  await tsc(...libraries, "frameworks.mts", ...releasedTypes, ...Object.keys(files));
 });
 
 test("examples print what the guide and the README show", async () => {
@@ -119,11 +132,15 @@ test("examples print what the guide and the README show", async () => {
   assert.equal(await run(project, "node", "readme.mjs"), blocks(README, "text").join(""));
 });
 
-test("examples of 0.4.0 print what their guide showed", async () => {
-  write(project, { "budget.yaml": oldBlocks("yaml")[0] });
-  for (const command of oldBlocks("sh")) await run(project, "sh", "-c", command);
-  assert.equal(await run(project, "node", "old-steps.mjs"), oldBlocks("text").join(""));
-});
+for (const { version, oldBlocks } of releases) {
+  test(`examples of ${version} print what their guide showed`, async () => {
+    write(project, { "budget.yaml": oldBlocks("yaml")[0] });
+    for (const command of oldBlocks("sh")) await run(project, "sh", "-c", command);
+    assert.equal(await run(project, "node", `steps-${version}.mjs`), oldBlocks("text").join(""));
+  });
+  test(`example of ${version} for Express limits its route`, () =>
+    assertLimited(project, [`express-${version}.mjs`], "express"));
+}
 
 /** Starts a server with these arguments of `node`, and uses up the default quota of 10 requests. */
 async function assertLimited(cwd, args, key) {
@@ -153,7 +170,6 @@ async function assertLimited(cwd, args, key) {
 }
 
 test("example for Express limits its route", () => assertLimited(project, ["express.mjs"], "express"));
-test("example of 0.4.0 for Express limits its route", () => assertLimited(project, ["old-express.mjs"], "express"));
 test("example for Fastify limits its route", async () => {
   // It counts by the address too, whose quota the example for Express has used up.
   await new Client(node.url, { timeoutMs: PATIENCE_MS }).check("127.0.0.1", { hits: -10 });

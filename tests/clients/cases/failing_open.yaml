@@ -1,7 +1,7 @@
 # The policy of the domain `open` admits when no decision is made. `spare` is a cluster of its own that still decides,
 # so to a client of both, follower-2 is a follower that is cut off from the majority.
 cluster: three nodes and a spare
-alsoRelease: 0.4.0
+alsoReleases: [0.4.0, 0.5.0]
 fault: lose the quorum
 cases:
 - name: a policy that fails open is observed and logged

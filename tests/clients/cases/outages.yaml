@@ -1,7 +1,7 @@
 # With a timeout of at most 5 s, a client that fails open knows of an outage after 3.5 s of suspicion. A process that
 # loses the CPU begins to count again, so the cases wait for a call that is not sent, and not for a time.
 cluster: one node
-alsoRelease: 0.4.0
+alsoReleases: [0.4.0, 0.5.0]
 mostlyWaits: true
 cases:
 - name: a frozen cluster is probed and checks are not sent until it answers
