@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
 groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit redis
-  staticcheck tsc typescript-client model cross compose)
+  staticcheck tsc typescript-client model cross compose apidiff griffe semver-checks)
 
 fail() {
   echo "tests/tools.sh: $*" >&2
@@ -207,6 +207,38 @@ model_sdks() {
   echo "${wanted[*]}" >"$folder/installed"
 }
 
+# It has no releases. It reads what the Go compiler writes, so a newer Go may need a newer commit.
+apidiff() {
+  local version=v0.0.0-20261211212107-2c960c75c82f
+  local folder=$tools/apidiff-$version
+  if [[ ! -x $folder/apidiff ]]; then
+    echo "== building apidiff $version"
+    CGO_ENABLED=0 GOBIN=$folder go install -trimpath "golang.org/x/exp/cmd/apidiff@$version"
+  fi
+  ln -sf "$folder/apidiff" "$tools/bin/"
+}
+
+griffe() {
+  local version=2.4.1 folder=$tools/griffe
+  [[ ! -d $folder/griffe-$version.dist-info ]] || return 0
+  echo "== fetching griffe $version"
+  python3 -m pip --version >/dev/null 2>&1 || debian pip3=python3-pip
+  rm -rf "$folder"
+  python3 -m pip install --quiet --target "$folder" "griffe==$version"
+}
+
+# Each version reads the output of only a few versions of rustdoc. Optimizing it would take far longer than it ever runs.
+semver_checks() {
+  local version=0.51.0
+  local folder=$tools/cargo-semver-checks-$version
+  if [[ ! -x $folder/bin/cargo-semver-checks ]]; then
+    echo "== building cargo-semver-checks $version"
+    CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
+      env -u RUSTC_WORKSPACE_WRAPPER -u CARGO_TARGET_DIR cargo install --locked --quiet --root "$folder" "cargo-semver-checks@$version"
+  fi
+  ln -sf "$folder/bin/cargo-semver-checks" "$tools/bin/"
+}
+
 install_group() {
   # The newest that runs on both versions of cgroups and on Debian's containerd 1.6.
   local kubernetes=1.34.3
@@ -252,6 +284,9 @@ install_group() {
     python3 -c 'import ensurepip, venv' 2>/dev/null || debian '/usr/lib/python3*/ensurepip=python3-venv'
     ;;
   periods) tzdata ;;
+  apidiff) apidiff ;;
+  griffe) griffe ;;
+  semver-checks) semver_checks ;;
   page) debian chromium=chromium /usr/share/fonts/truetype/dejavu=fonts-dejavu-core node=nodejs npm=npm ;;
   alerts)
     debian curl=curl

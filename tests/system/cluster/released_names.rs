@@ -11,16 +11,16 @@ use std::process::Command;
 use quorate_harness::cluster::binary;
 use quorate_harness::files::{repository_path, target_folder};
 
-use self::clients::{add_go_client, add_python_client, add_rust_client, add_typescript_client};
 use self::log_targets::{LOG_TARGETS, add_log_targets};
 use self::programs::{add_command, add_documented_metrics, add_hidden_flags, add_node};
 use self::schemas::{add_chart_values, add_resources};
+use self::typescript::add_typescript_client;
 use crate::released_data::releases;
 
-mod clients;
 mod log_targets;
 mod programs;
 mod schemas;
+mod typescript;
 
 /// Names by section, such as `--bind-host` in `command ratelimiter`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -98,9 +98,6 @@ async fn offered(source: &Path, programs: &[(&str, PathBuf)]) -> Names {
     add_resources(&mut names, source);
     add_chart_values(&mut names, source);
     add_make_targets(&mut names, source);
-    add_python_client(&mut names, source);
-    add_rust_client(&mut names, source);
-    add_go_client(&mut names, source);
     add_typescript_client(&mut names, source);
     add_log_targets(&mut names, source);
     names
@@ -121,6 +118,8 @@ async fn every_name_of_each_release_still_exists() {
             // The node's modules have moved since. It translates filters, so the tests of its `telemetry` check its targets.
             released.section(LOG_TARGETS).retain(|target| target.starts_with("quorate_operator"));
         }
+        // Lists up to 0.4.0 have these. 0.5.0 has all their names, and `tests/library-apis.sh` compares with its source.
+        released.0.retain(|title, _| !["Go client", "Python client", "Rust client"].contains(&title.as_str()));
         add_hidden_flags(&mut today, &released, &programs);
         let version = release.file_name().unwrap().display();
         missing.extend(released.missing_in(&today).iter().map(|name| format!("{version}, {name}")));

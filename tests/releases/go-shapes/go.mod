@@ -1,0 +1,3 @@
+module go-shapes
+
+go 1.23
