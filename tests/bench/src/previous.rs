@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use quorate_harness::cluster::{Cluster, ClusterBuilder, TIMEOUT, poll_every};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, Signal, TIMEOUT, poll_every};
 
 use crate::accounts::{self, AccountSizes};
 use crate::memory::{self, StateSize};
@@ -16,7 +16,7 @@ use crate::turns::in_turns;
 use crate::{Options, failures, servers};
 
 /// The release that the template names.
-const RELEASE: &str = "0.4.0";
+const RELEASE: &str = "0.5.0";
 const SIDES: [&str; 2] = ["this build", "previous"];
 const ROWS: [(Row, [&str; 2]); 2] =
     [(BATCHES, ["batches, this build", "batches, previous"]), (SINGLES, ["single, this build", "single, previous"])];
@@ -30,6 +30,7 @@ pub async fn measure(options: Options, size: StateSize, account_sizes: AccountSi
     let program = program()?;
     let mut figures = with_accounts(options, account_sizes.accounts, &program).await?;
     figures.extend(under_load(options, size, &program).await?);
+    figures.extend(fresh_and_catching_up(options, &program).await?);
     figures.extend(failover(options, &program).await?);
     figures.extend(restart(options, size, &program).await?);
     Ok(figures)
@@ -73,6 +74,39 @@ async fn under_load(options: Options, size: StateSize, program: &Path) -> Result
 async fn memory_after_load(cluster: &Cluster, _run: u32) -> Result<f64, String> {
     memory::check_few_clients(cluster).await?;
     Ok(Figure::mebibytes("", &memory::settled_memory(cluster).await?).median())
+}
+
+async fn fresh_and_catching_up(options: Options, program: &Path) -> Result<Vec<Figure>, String> {
+    let this = servers::cluster().await?;
+    let previous = servers::start(ClusterBuilder::new(3).with_lock_of(&this).program(program)).await?;
+    let sides = [(SIDES[0], &this), (SIDES[1], &previous)];
+    let fresh =
+        async |cluster: &Cluster, _| Ok(Figure::mebibytes("", &memory::settled_memory(cluster).await?).median());
+    let mut figures = Vec::from(in_turns(options, sides, "fresh memory", "MiB", fresh).await?);
+    figures.extend(in_turns(options, sides, "memory to catch up", "MiB", memory_to_catch_up).await?);
+    Ok(figures)
+}
+
+/// The peak of a follower that was frozen during two million checks, in MiB.
+async fn memory_to_catch_up(cluster: &Cluster, _run: u32) -> Result<f64, String> {
+    let index = cluster.leader().await;
+    let (leader, follower) = (cluster.node(index), cluster.node((index + 1) % cluster.nodes().len()));
+    let applied =
+        async |node: &Node| node.client().stats().await?["applied_index"].parse::<u64>().map_err(|it| it.to_string());
+    follower.signal(Signal::STOP);
+    memory::check_clients(&[leader.data()], "default", 100_000, 2000).await?;
+    let (wanted, before) = (applied(leader).await?, follower.resident_bytes());
+    let growth = follower.peak_growth_bytes(async {
+        follower.signal(Signal::CONT);
+        poll_every(Duration::from_millis(50), TIMEOUT, "the follower catches up", async || {
+            match applied(follower).await? {
+                index if index >= wanted => Ok(()),
+                index => Err(format!("it has applied {index} of {wanted}")),
+            }
+        })
+        .await;
+    });
+    Ok(Figure::mebibytes("", &[before + growth.await]).median())
 }
 
 async fn restart(options: Options, size: StateSize, program: &Path) -> Result<[Figure; 3], String> {
