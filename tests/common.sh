@@ -7,6 +7,8 @@ mkdir -p "${CARGO_TARGET_DIR:-target}"
 target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd -P)
 # What tests/tools.sh installs.
 PATH=$target/tools/bin:$PATH
+# A developer's own wrapper, such as sccache, stays in use.
+export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/tests/rustc-wrapper.sh}
 
 programs=(--bin ratelimiter --bin quorate-operator --bin kubectl-quorate)
 

@@ -45,10 +45,13 @@ for version in 0.4.0 0.5.0; do
   test_released_programs "$version" "$@" 2>&1 | sed "s/^/release $version: /"
 done &
 released_tests=$!
-status=0
+status=0 results=$target/go-results
+: >"$results"
 for module in "${modules[@]}"; do
   # Go's cache of results does not know that the node has changed.
-  go test -C "$module" -count=1 ./... "$@" || status=1
+  go test -C "$module" -count=1 ./... "$@" | tee -a "$results" || status=1
 done
+# Go succeeds if it selects no test.
+grep '^ok' "$results" | grep -v 'no tests to run' >/dev/null || { echo "no test has passed" >&2 && status=1; }
 wait "$released_tests" || status=1
 exit "$status"

@@ -1,8 +1,6 @@
 # Sourced by the scripts that build unit tests.
 # shellcheck shell=bash
 
-# A developer's own wrapper, such as sccache, stays in use.
-export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/tests/rustc-wrapper.sh}
 # A quarter of proptest's default. The nightly run tries more.
 export PROPTEST_CASES=${PROPTEST_CASES:-64}
 

@@ -14,7 +14,7 @@ const COMPLAINTS: &str = "tests/COMPLAINTS.md";
 const RUNBOOK_TESTS: &str = "tests/RUNBOOK.md";
 
 /// The tests that read the sections named here run the commands in `console` blocks. `tests/system/first_run`
-/// runs `make run`. `make test` runs this test. The next test checks the `yaml` block.
+/// runs `make run`. The gate runs `make test`. The next test checks the `yaml` block.
 #[test]
 fn readme_is_short_and_shows_only_commands_that_tests_run() {
     let page = repository_text("README.md");

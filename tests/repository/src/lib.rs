@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod architecture;
+mod builds;
 mod client_codes;
 mod documentation;
 mod installation;

@@ -62,7 +62,7 @@ pub fn add_documented_metrics(names: &mut Names, source: &Path) {
 /// the program.
 pub fn add_command(names: &mut Names, program: &Path, words: &[&str]) {
     let output = Command::new(program).args(&words[1..]).arg("--help").env_clear().output();
-    let output = output.unwrap_or_else(|error| panic!("{}: {error}; `make test` builds it", program.display()));
+    let output = output.unwrap_or_else(|error| panic!("{}: {error}; `make test-all` builds it", program.display()));
     assert!(output.status.success(), "{words:?} --help: {output:?}");
     let help = String::from_utf8(output.stdout).unwrap();
     let section = names.section(format!("command {}", words.join(" ")));
