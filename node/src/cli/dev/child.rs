@@ -7,6 +7,8 @@ use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
@@ -25,6 +27,7 @@ pub(super) struct ChildNode<'a> {
     child: Child,
     /// The child drains once this is dropped.
     leash: Option<ChildStdin>,
+    is_ending: Arc<AtomicBool>,
 }
 
 impl<'a> ChildNode<'a> {
@@ -39,11 +42,12 @@ impl<'a> ChildNode<'a> {
         command.process_group(0).kill_on_drop(true);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;
-        tokio::spawn(prefixed(member.name.clone(), child.stdout.take()));
-        tokio::spawn(prefixed(member.name.clone(), child.stderr.take()));
+        let is_ending = Arc::default();
+        tokio::spawn(prefixed(member.name.clone(), child.stdout.take(), Arc::clone(&is_ending)));
+        tokio::spawn(prefixed(member.name.clone(), child.stderr.take(), Arc::clone(&is_ending)));
         // Taken out of the child, because waiting for the child would close it.
         let leash = child.stdin.take();
-        Ok(Self { program, member, child, leash })
+        Ok(Self { program, member, child, leash, is_ending })
     }
 
     /// Starts the node again each time a signal has ended it. Returns once it has exited with an error by itself, and
@@ -72,6 +76,7 @@ impl<'a> ChildNode<'a> {
 
     /// Drains the node, and kills it if that takes too long.
     pub(super) async fn end(mut self) {
+        self.is_ending.store(true, Ordering::Relaxed);
         drop(self.leash);
         if tokio::time::timeout(DRAIN_GRACE, self.child.wait()).await.is_err() {
             let _ = self.child.kill().await;
@@ -79,11 +84,14 @@ impl<'a> ChildNode<'a> {
     }
 }
 
-async fn prefixed(name: String, stream: Option<impl AsyncRead + Unpin>) {
+async fn prefixed(name: String, stream: Option<impl AsyncRead + Unpin>, is_ending: Arc<AtomicBool>) {
     let Some(stream) = stream else { return };
     let mut lines = BufReader::new(stream).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        eprintln!("{name} | {line}");
+        // All nodes end together, so the last one would warn that the others are missing.
+        if !(is_ending.load(Ordering::Relaxed) && line.contains("WARN")) {
+            eprintln!("{name} | {line}");
+        }
     }
 }
 
