@@ -38,8 +38,6 @@ git archive "$commit" | tar -x -C "$source"
 unset RUSTC_WORKSPACE_WRAPPER
 # It is compiled only once.
 export CARGO_INCREMENTAL=0
-# It is compiled only once.
-export CARGO_INCREMENTAL=0
 # With a target directory of its own, it does not replace the programs that other tests are running.
 build_release() {
   CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$target} "$cargo" build --manifest-path "$source/Cargo.toml" \
