@@ -49,10 +49,17 @@ async fn flipped_bit_in_the_log_the_salvage_has_the_hits_before_it_and_names_the
     let into_series = format!("backup {}/ --from {dir} --salvage", cluster.dir().display());
     Invocation::of(&into_series).fails(2, "--salvage needs the name of a file").await;
 
+    for wrong in [format!("{dir}-typo"), format!("{dir}/log"), format!("{dir}/..")] {
+        Invocation::of(&format!("backup - --from {wrong} --salvage"))
+            .fails(1, "give the data directory of a member")
+            .await;
+    }
+
     let loss = format!("log entries {first_lost} to {} are lost", whole["index"]);
     let salvage = format!("backup - --from {dir} --salvage");
     // It succeeds with a warning.
     Invocation::of(&salvage).fails(0, &loss).await;
+    Invocation::of(&salvage).fails(0, &format!("restore FILE --members 1 --data-dir {dir}")).await;
     let backup = Invocation::of(&salvage).bytes().await;
     assert!(fs::read(&file).unwrap() == bytes, "the damaged file must stay as it is");
     for printed in [Invocation::of("inspect -").input(&backup).text().await, restore(&cluster, &backup).await] {

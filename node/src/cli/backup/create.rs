@@ -97,6 +97,13 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
         }
     };
     report(&file, &summary, args.json);
+    if let Some(dir) = args.from.as_deref().filter(|_| summary.header.salvaged.is_some()).map(Path::display) {
+        let backup = if file.is_stream() { "FILE".to_owned() } else { file.to_string() };
+        eprintln!(
+            "to serve from it as a single node, move {dir} out of its parent directory, run this, and start the node:"
+        );
+        eprintln!("  ratelimiter restore {backup} --members 1 --data-dir {dir}");
+    }
     let Some(keep) = args.keep else { return Ok(()) };
     let not_pruned = |error| Failure::Failed(format!("the backup is complete, but older ones remain: {error}"));
     let pruned = signals.unless_stopped(series::prune(&location, &name, keep.into())).await;

@@ -15,6 +15,10 @@ const NAMED_MAX: usize = 10;
 
 /// Prints what is damaged and what is lost. `None` if it finds no damage. The caller locks the directory.
 pub(super) async fn salvage(dir: &Path) -> io::Result<Option<(Header, Frozen)>> {
+    // A wrong path must not look like the loss of all data.
+    if !["node.json", "snapshot.bin", "log"].iter().any(|name| dir.join(name).exists()) {
+        return Ok(None);
+    }
     let mut damage = Vec::new();
     let identity = match read_identity(dir) {
         Err(error) if OpenError::is_damage(&error) => None,
