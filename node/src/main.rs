@@ -18,12 +18,12 @@ fn main() -> ExitCode {
 mod tests {
     /// Shared pages for large blocks would take 4 MiB for each size and thread.
     /// Blocks in a shared page follow each other without a gap, and
-    /// those with pages of their own begin at multiples of 64 KiB.
+    /// those with pages of their own begin just after a multiple of 64 KiB.
     #[test]
     fn large_buffers_share_no_page_of_the_allocator() {
         let buffers = [(); 8].map(|()| Vec::<u8>::with_capacity(100 << 10));
         let offsets = buffers.each_ref().map(|buffer| buffer.as_ptr().addr() % (64 << 10));
-        assert_eq!(offsets, [offsets[0]; 8], "mimalloc was built with MI_ENABLE_LARGE_PAGES");
+        assert!(offsets.iter().all(|offset| *offset < 16 << 10), "mimalloc has large pages: {offsets:?}");
     }
 
     #[test]

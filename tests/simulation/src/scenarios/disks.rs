@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_node_replica::bugs::Bug;
 
-use super::cluster::{COMMIT_TIME, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, config, script};
+use super::cluster::{COMMIT_TIME, FOLLOWER, HOSTS, LEADER, OTHER_FOLLOWER, config, script, sleep_ms};
 use crate::nemesis;
 use crate::run::Report;
 use crate::workload::{Key, Kind};
@@ -21,6 +21,8 @@ pub fn power_loss_while_flushes_stall(seed: u64, bug: Option<Bug>) -> Report {
         for host in HOSTS {
             cluster.world().lose_power(host);
         }
+        // An append that is still on its way would bring the entry to a restarted node.
+        sleep_ms(200).await;
         cluster.start(&HOSTS).await;
         cluster.admit(LEADER, COUNTER, 1).await;
     })
