@@ -7,6 +7,8 @@
 if [[ " $* " == *" --crate-name quorate_"*" --test "* && $CARGO_CRATE_NAME != quorate_model ]]; then
   set -- "$@" -C opt-level=0
 fi
+# A first build fills no incremental cache: that option is replaced by a default. With CARGO_INCREMENTAL=0, the next build would begin afresh.
+[[ -z ${IS_FIRST_BUILD:-} ]] || set -- "${@/#incremental=*/rpath=no}"
 # With huge pages, the compiler's allocator has fewer page faults, which are slow in a virtual machine.
 [[ ! -d /sys/kernel/mm/transparent_hugepage ]] || export MALLOC_CONF=${MALLOC_CONF:-thp:always,metadata_thp:always}
 exec "$@"

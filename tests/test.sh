@@ -6,6 +6,7 @@ source "$(dirname "$0")/common.sh"
 # shellcheck source=units.sh
 source tests/units.sh
 
+[[ -d $target/debug ]] || export IS_FIRST_BUILD=1
 echo "== building the node and its tests"
 build --bin ratelimiter --test basics
 status=0
