@@ -34,6 +34,7 @@ async fn orphan_of_the_command_keeps_the_lock_until_sigterm_ends_it() {
     let cluster = with_job(WITH_ORPHAN).await;
     let lock = Running::start(&cluster, "exec ratelimiter lock job -- sh job 2>said");
     written(&cluster, "said", "waiting for the processes that it started").await;
+    written(&cluster, "said", "a daemon that the command starts may outlive the lock").await;
     assert_eq!(code(&cluster, SECOND).await, Some(75));
     assert!(is_orphan_alive(&cluster).await);
     lock.signal(Signal::TERM);

@@ -1,10 +1,11 @@
 //! Linux, with `/proc` and `prctl`.
 
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
 
-use rustix::process::{Pid, Signal, getpid, getsid, set_child_subreaper, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, getpid, set_child_subreaper, set_parent_process_death_signal};
 use rustix::thread::{disable_transparent_huge_pages, sched_getaffinity};
 use rustix::time::{ClockId, clock_gettime};
 use socket2::SockRef;
@@ -56,7 +57,8 @@ impl Os for Linux {
         }
         let process = |entry: fs::DirEntry| {
             let id = pid(entry.file_name().to_str()?)?;
-            Some(Process { id, parent: parent(&fs::read(entry.path().join("stat")).ok()?)? })
+            let stat = Stat::read(id)?;
+            Some(Process { id, parent: stat.parent?, group: stat.group })
         };
         fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(process).collect()
     }
@@ -84,8 +86,8 @@ impl Os for Linux {
 
     fn is_from_terminal(&self, signal: Signal, code: i32) -> bool {
         // A terminal that closes signals only the leader of its session.
-        let is_for_group =
-            TERMINAL_SIGNALS.contains(&signal) || (signal == Signal::HUP && getsid(None) != Ok(getpid()));
+        let leads_session = || Stat::read("self").is_some_and(|stat| stat.session == stat.id);
+        let is_for_group = TERMINAL_SIGNALS.contains(&signal) || (signal == Signal::HUP && !leads_session());
         code == SI_KERNEL && is_for_group
     }
 }
@@ -94,10 +96,26 @@ fn pid(text: &str) -> Option<Pid> {
     Pid::from_raw(text.parse().ok().filter(|id| *id > 0)?)
 }
 
-/// Reads `ID (NAME) STATE PARENT …`. The name may contain any bytes.
-fn parent(stat: &[u8]) -> Option<Pid> {
-    let fields = stat.rsplit(|byte| *byte == b')').next()?;
-    pid(str::from_utf8(fields).ok()?.split_whitespace().nth(1)?)
+/// The ids of a process. Linux reports 0 for those outside this container, which rustix's `getpgid` and `getsid` do not allow for.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Stat {
+    id: Option<Pid>,
+    parent: Option<Pid>,
+    pub group: Option<Pid>,
+    session: Option<Pid>,
+}
+
+impl Stat {
+    pub(super) fn read(process: impl Display) -> Option<Self> {
+        Self::parse(&fs::read(format!("/proc/{process}/stat")).ok()?)
+    }
+
+    /// Reads `ID (NAME) STATE PARENT GROUP SESSION …`. The name may contain any bytes.
+    fn parse(stat: &[u8]) -> Option<Self> {
+        let stat = String::from_utf8_lossy(stat);
+        let mut ids = stat.rsplit_once(')')?.1.split_whitespace().skip(1).map(pid);
+        Some(Self { id: pid(stat.split_once(' ')?.0), parent: ids.next()?, group: ids.next()?, session: ids.next()? })
+    }
 }
 
 #[cfg(test)]
@@ -105,9 +123,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parent_is_found_behind_any_name() {
-        assert_eq!(parent(b"71 (a) R 9 \xff) S 12 71 71 0"), Pid::from_raw(12));
-        assert_eq!(parent(b"1 (init) S 0 1 1 0"), None);
+    fn ids_are_found_behind_any_name_and_may_be_outside_the_container() {
+        let [id, parent, group, session] = [71, 12, 70, 69].map(Pid::from_raw);
+        assert_eq!(Stat::parse(b"71 (a) R 9 \xff) S 12 70 69 0"), Some(Stat { id, parent, group, session }));
+        assert_eq!(Stat::parse(b"71 (sh) S 0 0 0 0"), Some(Stat { id, parent: None, group: None, session: None }));
     }
 
     #[test]

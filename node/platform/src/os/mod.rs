@@ -17,6 +17,8 @@ use tokio::net::TcpStream;
 pub struct Process {
     pub id: Pid,
     pub parent: Pid,
+    /// `None` for a kernel thread, and for a group that began outside this container.
+    pub group: Option<Pid>,
 }
 
 pub trait Os: Sync {
@@ -93,14 +95,20 @@ pub fn os() -> &'static dyn Os {
 
 #[cfg(all(test, feature = "testing"))]
 mod tests {
-    use rustix::process::{getpid, getppid};
+    use std::os::unix::process::CommandExt as _;
+    use std::process::{Command, Stdio};
+
+    use rustix::process::getpid;
 
     use super::*;
 
     #[test]
-    fn both_implementations_find_this_process_and_its_program() {
+    fn both_implementations_find_a_child_and_this_program() {
         for os in [os(), &portable::Portable] {
-            assert!(os.processes().contains(&Process { id: getpid(), parent: getppid().unwrap() }));
+            let mut child = Command::new("cat").stdin(Stdio::piped()).process_group(0).spawn().unwrap();
+            let id = Pid::from_child(&child);
+            assert!(os.processes().contains(&Process { id, parent: getpid(), group: Some(id) }));
+            child.wait().unwrap();
             let program = os.own_program().unwrap().canonicalize().unwrap();
             assert_eq!(program, std::env::current_exe().unwrap().canonicalize().unwrap());
         }

@@ -50,11 +50,11 @@ impl Os for Portable {
         let pid = |id: sysinfo::Pid| Pid::from_raw(id.as_u32().try_into().ok()?);
         // It may be that nobody ever waits for an orphan.
         let living = system.processes().values().filter(|process| process.status() != ProcessStatus::Zombie);
-        // Kernel threads have no session, and no process group to ask for.
-        let living = living.filter(|process| process.session_id().and_then(pid).is_some());
-        living
-            .filter_map(|process| Some(Process { id: pid(process.pid())?, parent: pid(process.parent()?)? }))
-            .collect()
+        let described = living.filter_map(|process| {
+            let id = pid(process.pid())?;
+            Some(Process { id, parent: pid(process.parent()?)?, group: group(id) })
+        });
+        described.collect()
     }
 
     fn adopt_orphans(&self) -> io::Result<bool> {
@@ -89,4 +89,14 @@ impl Os for Portable {
         TERMINAL_SIGNALS.contains(&signal)
             && File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp()))
     }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn group(process: Pid) -> Option<Pid> {
+    rustix::process::getpgid(Some(process)).ok()
+}
+
+#[cfg(target_os = "linux")]
+fn group(process: Pid) -> Option<Pid> {
+    super::linux::Stat::read(process)?.group
 }

@@ -282,6 +282,8 @@ impl<P: Platform> Consensus<P> {
     /// since.
     pub async fn leader_other_than(&self, known: Option<u64>) -> Option<u64> {
         let mut roles = self.roles.clone();
+        // A clone has not seen the changes so far.
+        drop(roles.borrow_and_update());
         loop {
             let leader = self.last_leader();
             if leader.is_some() && leader != known {

@@ -42,6 +42,11 @@ impl Job {
         Ok(Self { command: Pid::from_child(&child), processes, code: None })
     }
 
+    /// Whether a process can get out of sight by detaching from the command.
+    pub(super) fn may_miss_daemons(&self) -> bool {
+        self.processes.need_polling()
+    }
+
     /// Collects the processes that have exited. Returns whether none is left.
     pub(super) fn is_over(&mut self) -> bool {
         loop {

@@ -7,7 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use quorate_node_platform::os::{Process, os};
-use rustix::process::{Pid, getpgid, getpid};
+use rustix::process::{Pid, getpid};
 
 /// The pause after processes were killed, before those are killed that they have started meanwhile.
 pub(super) const KILL_EVERY: Duration = Duration::from_millis(20);
@@ -40,9 +40,10 @@ impl Descendants {
     pub(super) fn list(&mut self) -> Vec<Pid> {
         let own = getpid();
         let mut children: HashMap<Pid, Vec<Pid>> = HashMap::new();
-        for Process { id, parent } in os().processes() {
+        for Process { id, parent, group } in os().processes() {
             if id != own && !self.inherited.contains(&id) {
-                children.entry(if !self.adopts && self.is_known(id) { own } else { parent }).or_default().push(id);
+                let is_known = || self.seen.contains(&id) || (group.is_some() && group == self.group);
+                children.entry(if !self.adopts && is_known() { own } else { parent }).or_default().push(id);
             }
         }
         let (mut found, mut next) = (children.remove(&own).unwrap_or_default(), 0);
@@ -52,9 +53,5 @@ impl Descendants {
         }
         self.seen.clone_from(&found);
         found
-    }
-
-    fn is_known(&self, process: Pid) -> bool {
-        self.seen.contains(&process) || self.group.is_some_and(|group| getpgid(Some(process)) == Ok(group))
     }
 }
