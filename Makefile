@@ -24,7 +24,7 @@ TARGET = $(abspath $(or $(CARGO_TARGET_DIR),target))
 .PHONY: help build run dist images test test-faults test-doors test-python test-go test-typescript test-clients \
 	test-first-run test-dist fuzz simulate audit bench bench-durations generate kubernetes-up kubernetes-down test-alerts \
 	test-page test-upgrade test-kubernetes smoke-kubernetes chaos-operator test-periods test-redis test-envoy-gateway \
-	test-model-server test-all test-compose test-platforms test-library-apis docs check lint verify advisories instructions fix
+	test-model-server test-all test-models test-compose test-platforms test-library-apis docs check lint verify advisories instructions fix
 
 help: ## List all targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-20s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -50,7 +50,10 @@ images: ## Build the images of node and operator below target/images, for docker
 test: ## Test the node: units, properties, and real clusters for each protocol and for failover; needs only Rust and a C compiler
 	CARGO="$(CARGO)" tests/test.sh
 
-test-all: test ## The same, and on Linux the operator, the reference model, the simulation, the auditor and all other clusters
+test-models: ## Run the reference model, the auditor, the simulation and the operator's model of a cluster
+	CARGO="$(CARGO)" tests/test-models.sh
+
+test-all: test test-models ## Both of these, and on Linux the operator and all other clusters
 	CARGO="$(CARGO)" tests/test-all.sh
 
 test-compose: ## Test compose.yaml on a Docker engine of its own; needs root

@@ -41,7 +41,7 @@ test_released_programs() {
 
 echo "== testing"
 # These tests mostly wait, so they run next to the others.
-for version in 0.4.0 0.5.0; do
+for version in ${NIGHTLY:+0.4.0} 0.5.0; do
   test_released_programs "$version" "$@" 2>&1 | sed "s/^/release $version: /"
 done &
 released_tests=$!

@@ -35,7 +35,8 @@ class Trial:
 def load_trials() -> list[Trial]:
     paths = sorted(Path(__file__).with_name("cases").glob("*.yaml"))
     topics = [{"name": path.stem, **yaml.safe_load(path.read_text())} for path in paths]
-    topics += [with_release(topic, release) for topic in topics for release in topic.get("alsoReleases", [])]
+    if os.environ.get("NIGHTLY") == "1" or os.environ.get("PREVIOUS"):
+        topics += [with_release(topic, release) for topic in topics for release in topic.get("alsoReleases", [])]
     # tests/clients.sh names the releases that it has built.
     releases = os.environ.get("NODE_RELEASES", "current").split()
     topics = [topic for topic in topics if topic.get("release", "current") in releases]

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from pathlib import Path
 
 from .cluster import REPOSITORY
 
-RELEASES = ("0.4.0", "0.5.0")
+RELEASES = ("0.4.0", "0.5.0") if os.environ.get("NIGHTLY") == "1" else ("0.5.0",)
 
 
 def released_files(release: str, path: str, folder: Path) -> Path:

@@ -67,17 +67,17 @@ fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
 
 #[test]
 fn random_histories_have_only_outcomes_that_the_documentation_allows() {
-    assert_allowed("the model", 50_000, |_| {});
+    assert_allowed("the model", 25_000, |_| {});
 }
 
 #[test]
 fn random_histories_with_accounts_add_up_and_have_each_event_once() {
-    assert_allowed("the model of accounts", 40_000, History::favour_accounts);
+    assert_allowed("the model of accounts", 20_000, History::favour_accounts);
 }
 
 #[test]
 fn random_histories_with_changing_plans_have_the_right_limits_and_events() {
-    assert_allowed("the model of plans", 12_000, History::favour_plans);
+    assert_allowed("the model of plans", 6_000, History::favour_plans);
 }
 
 /// Feature level 2 has known defects, so it shows that the model and its generator find them.

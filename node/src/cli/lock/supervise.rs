@@ -174,7 +174,8 @@ impl<'a> Supervisor<'a> {
         let mut cut_short = None;
         let args = self.args;
         if job.may_miss_daemons() && !args.leave_running {
-            self.messages.say("warning: a daemon that the command starts may outlive the lock; only Linux prevents that");
+            self.messages
+                .say("warning: a daemon that the command starts may outlive the lock; only Linux prevents that");
         }
         let may_leave = |job: &Job, stage| args.leave_running && job.code.is_some() && stage == Stage::Running;
         while !job.is_over() && !may_leave(&job, stage) {

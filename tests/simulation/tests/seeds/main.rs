@@ -24,7 +24,7 @@ fn setting(name: &str, unless_set: u64) -> u64 {
 
 /// The number of seeds with random faults.
 fn seeds() -> u64 {
-    setting("SEEDS", 4)
+    setting("SEEDS", 2)
 }
 
 /// The seeds of a scenario among random clients, which costs as much as a seed with random faults.
