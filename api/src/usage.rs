@@ -136,6 +136,9 @@ pub struct ExplainedLimit {
     /// Seconds until this limit would admit the request. `null` if it does now, or never will. For a concurrency limit
     /// it is only a retry interval, because slots can be released at any time.
     pub retry_seconds: Option<u64>,
+    /// Only while its `blockFor` blocks the client: the seconds until that ends, rounded up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_seconds: Option<u64>,
 }
 
 /// A policy that does not apply to a request.
@@ -205,6 +208,34 @@ pub struct UsageAnswer {
     /// How many of those hits were denied.
     #[serde(default)]
     pub denied: u64,
+    /// Requests that matched no policy, the most frequent first. Each member keeps 32 entries. Empty in the usage of one
+    /// policy. While a member runs a release before 0.6, this and `latency` cover only the node that answers.
+    #[serde(default)]
+    pub unmatched: Vec<UnmatchedRequests>,
+    /// A histogram of how long the members' decisions took since each member started. Subtract two answers to get that of
+    /// the time between them. Absent in the usage of one policy, and for a token that is limited to some domains.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub latency: Vec<LatencyBucket>,
+}
+
+/// Requests with the same domain and keys that matched no policy. Their values are not kept.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UnmatchedRequests {
+    /// Their domain, as the client sent it.
+    pub domain: String,
+    /// The keys of all their descriptors, sorted. At most 16.
+    pub keys: Vec<String>,
+    /// How many there were. It is a lower bound if a member has seen more than 32 kinds.
+    pub requests: u64,
+}
+
+/// A cumulative bucket of a histogram, as in Prometheus.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LatencyBucket {
+    /// Its upper bound. `null` in the last bucket, which has all decisions.
+    pub microseconds: Option<u64>,
+    /// How many decisions took at most that long.
+    pub decisions: u64,
 }
 
 /// What the clients of one policy have requested.
@@ -227,13 +258,16 @@ pub struct PolicyUsage {
     // Empty from nodes before 0.3.
     #[serde(default)]
     pub domain: String,
+    /// Present only for a `Shadow` policy. Its denials and blocks are only reported.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shadow: bool,
 }
 
 /// What one client has requested of a policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientUsage {
-    /// The entries by which the policy counts. Ids of the bucket API are masked.
+    /// The entries by which the policy counts: none with `countBy: []`. Ids of the bucket API are masked.
     pub client: BTreeMap<String, String>,
     /// The requested hits, including the `denied` ones.
     pub hits: u64,
@@ -241,6 +275,10 @@ pub struct ClientUsage {
     pub denied: u64,
     /// At least this many were admitted while less than 20 % of a limit remained.
     pub near_limit: u64,
+    /// Only while a limit with `blockFor` blocks the client: the seconds until that ends, rounded up. Absent for a
+    /// shortened name. An exemption by keys other than those in `client` is not considered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_seconds: Option<u64>,
 }
 
 impl ClientUsage {

@@ -228,6 +228,41 @@ async fn usage_names_domains_and_its_totals_leave_out_shadow_policies() {
     let usage = get(&mut client, "/v1/usage").await;
     assert_eq!([&usage["policies"][0]["domain"], &usage["policies"][1]["domain"]], ["shop", "mail"]);
     assert_eq!([&usage["hits"], &usage["denied"]], [3, 2]);
+    assert_eq!([0, 1].map(|at| usage["policies"][at]["shadow"].as_bool()), [None, Some(true)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn policy_for_everybody_lists_one_client_without_entries() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    let mut shared = hourly_policy("shared", "c-", 1);
+    shared["spec"]["countBy"] = json!([]);
+    put_policies(&cluster, &[shared]).await;
+    let mut client = cluster.node(0).client();
+    for id in ["c-ann", "c-bob", "c-cy"] {
+        client.increment(id).await;
+    }
+    let usage = get(&mut client, "/v1/usage").await;
+    assert_eq!(usage["policies"][0]["clients"], json!([{"client": {}, "hits": 3, "denied": 2, "nearLimit": 1}]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocked_client_is_marked_until_it_is_reset_or_exempt() {
+    let cluster = ClusterBuilder::new(1).start().await;
+    let mut logins = hourly_policy("logins", "c-", 100);
+    let lockout = json!({"name": "tries", "limit": 1, "window": "1h", "blockFor": "2h"});
+    logins["spec"]["limits"].as_array_mut().unwrap().push(lockout);
+    put_policies(&cluster, std::slice::from_ref(&logins)).await;
+    let mut client = cluster.node(0).client();
+    for id in ["c-blocked", "c-exempt", "c-reset"].repeat(2).into_iter().chain(["c-used-up"]) {
+        client.increment(id).await;
+    }
+    client.post("/rate/reset?client_id=c-reset", &json!({})).await.unwrap().expect_status(200);
+    logins["spec"]["overrides"] = json!([{"match": [{"key": "client_id", "exact": "c-exempt"}], "exempt": true}]);
+    put_policies(&cluster, &[logins]).await;
+    let usage = get(&mut client, "/v1/usage").await;
+    let clients = usage["policies"][0]["clients"].as_array().unwrap();
+    let seconds: Vec<_> = clients.iter().map(|client| client["blockedSeconds"].as_u64()).collect();
+    assert!(matches!(seconds[..], [Some(3601..=7200), None, None, None]), "{usage}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

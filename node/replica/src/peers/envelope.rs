@@ -47,6 +47,8 @@ pub enum Kind {
     Clock = 14,
     /// Whether the leader refuses the node's connections. Needs [`EVIDENCE_LEVEL`](super::raft::EVIDENCE_LEVEL).
     Evidence = 15,
+    /// Unmatched requests and decision times. Needs [`EVERYDAY`](quorate_limits::feature_level::EVERYDAY).
+    Traffic = 16,
 }
 
 impl Kind {
@@ -67,6 +69,7 @@ impl Kind {
             13 => Self::TracedForward,
             14 => Self::Clock,
             15 => Self::Evidence,
+            16 => Self::Traffic,
             _ => return None,
         })
     }

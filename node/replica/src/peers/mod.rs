@@ -11,6 +11,7 @@ mod link;
 pub mod raft;
 pub mod stale_disk;
 pub mod status;
+pub mod traffic;
 pub mod usage;
 
 pub use codec::{decode, encode};

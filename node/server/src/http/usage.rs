@@ -1,6 +1,7 @@
 //! `GET /v1/usage`: who has used the quotas of the cluster recently.
 
 mod csv;
+mod listing;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,14 +13,11 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use axum::routing::get;
-use quorate_api::http::policy_ref;
-use quorate_api::usage::{ClientUsage, PolicyUsage, UsageAnswer};
-use quorate_limits::{Enforcement, Policy, PolicyName, Rules};
+use quorate_api::usage::UsageAnswer;
+use quorate_limits::PolicyName;
 use quorate_node_platform::long_work;
-use quorate_node_replica::built_in_policies::shown_value;
-use quorate_node_replica::node::ClusterUsage;
-use quorate_node_replica::peers::usage;
 
+use self::listing::to_answer;
 use super::answer::{HandlerResult, PathParts, bad_request};
 use super::query::parameter;
 use super::{Doors, SharedDoors, answer, holds};
@@ -45,7 +43,7 @@ async fn usage(State(doors): SharedDoors, sender: Sender, RawQuery(query): RawQu
     };
     drop(recent);
     // With thousands of policies this takes a tenth of a second.
-    Ok(long_work(|| format.answer(&to_answer(Arc::unwrap_or_clone(usage), &doors.node.rules(), &sender))))
+    Ok(long_work(|| format.answer(&to_answer(Arc::unwrap_or_clone(usage), &doors.node, &sender))))
 }
 
 /// `GET /v1/usage/{namespace}/{name}`: the heaviest clients of one policy.
@@ -57,11 +55,10 @@ async fn usage_of(
 ) -> HandlerResult {
     let format = Format::of(query.as_deref()).map_err(bad_request)?;
     let name = PolicyName { namespace, name };
-    let rules = doors.node.rules();
-    if rules.find(&name).is_none() {
+    if doors.node.rules().find(&name).is_none() {
         return Ok(super::policies::unknown(&name));
     }
-    Ok(format.answer(&to_answer(doors.node.usage(Some(&name)).await, &rules, &sender)))
+    Ok(format.answer(&to_answer(doors.node.usage(Some(&name)).await, &doors.node, &sender)))
 }
 
 /// The parameters `format` and `bom`.
@@ -97,42 +94,5 @@ impl Format {
                 ([(CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response()
             }
         }
-    }
-}
-
-/// Lists the busiest policies of the domains that the sender may use.
-fn to_answer(counted: ClusterUsage, rules: &Rules, sender: &Sender) -> UsageAnswer {
-    let ClusterUsage { usage, members, reporting, restarted } = counted;
-    // Without its keys, what a policy has counted says nothing. It was deleted a moment ago.
-    let known = usage.policies.into_iter().filter_map(|(name, usage)| Some((rules.find(&name)?.3, usage)));
-    let visible: Vec<_> = known.filter(|(policy, _)| sender.check_domain(&policy.domain).is_ok()).collect();
-    // A shadow policy counts denials that no client has seen.
-    let enforced = visible.iter().filter(|(policy, _)| policy.enforcement == Enforcement::Enforce);
-    let (hits, denied) = enforced.fold((0, 0), |(hits, denied), (_, usage)| (hits + usage.hits, denied + usage.denied));
-    let mut policies: Vec<_> = visible
-        .into_iter()
-        .map(|(policy, usage::PolicyUsage { hits, denied, error, clients })| PolicyUsage {
-            policy: policy_ref(&policy.name),
-            hits,
-            denied,
-            error,
-            clients: clients.into_iter().map(|usage| to_client(policy, &usage)).collect(),
-            domain: policy.domain.clone(),
-        })
-        .collect();
-    policies.sort_by_key(|policy| std::cmp::Reverse(policy.hits));
-    let policies_omitted = policies.len().saturating_sub(usage::RETURNED_POLICIES);
-    policies.truncate(usage::RETURNED_POLICIES);
-    let seconds = usage.span.as_secs();
-    UsageAnswer { seconds, members, reporting, restarted, policies, policies_omitted, hits, denied }
-}
-
-fn to_client(policy: &Policy, usage: &usage::ClientUsage) -> ClientUsage {
-    let entries = policy.count_by.iter().zip(&usage.values);
-    ClientUsage {
-        client: entries.map(|(key, value)| (key.clone(), shown_value(&policy.domain, key, value))).collect(),
-        hits: usage.hits,
-        denied: usage.denied,
-        near_limit: usage.near_limit,
     }
 }

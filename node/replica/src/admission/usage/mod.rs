@@ -4,22 +4,27 @@
 //! The hits of every policy are exact. Sketches of clients take more memory, so they go to the busiest policies if there
 //! is not enough for all.
 
+mod decision_times;
 mod heavy_clients;
+mod unmatched;
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use parking_lot::{Mutex, RwLock};
+use prometheus::HistogramVec;
 use quorate_limits::{Decision, Limit, LimitState, Matched, Policy, PolicyId, PolicyName, Request, Rules};
 use quorate_node_platform::{Instant, Platform};
 
 use self::heavy_clients::{Ending, HeavyClients};
+use self::unmatched::UnmatchedShapes;
 use crate::built_in_policies::shown_value;
+use crate::peers::traffic::TrafficAnswer;
 use crate::peers::usage::{PolicyUsage, REPORTED_CLIENTS, REPORTED_POLICIES, UsageAnswer};
 
 /// Clients are counted for so long, and remembered for as long again.
@@ -79,13 +84,21 @@ impl<P: Platform> Default for LastPolicy<P> {
 pub struct Usage<P: Platform> {
     periods: RwLock<Periods<P>>,
     reassigned: Mutex<Option<Instant<P>>>,
+    unmatched: Mutex<UnmatchedShapes<P>>,
+    /// Set when the APIs start.
+    pub decision_seconds: OnceLock<HistogramVec>,
 }
 
 impl<P: Platform> Default for Usage<P> {
     fn default() -> Self {
         let (began, now, before) = (P::now(), BTreeMap::new(), BTreeMap::new());
         let periods = Periods { began, began_before: began, now, before, free_bytes: SKETCHES_BYTES_MAX };
-        Self { periods: RwLock::new(periods), reassigned: Mutex::new(None) }
+        Self {
+            periods: RwLock::new(periods),
+            reassigned: Mutex::new(None),
+            unmatched: Mutex::default(),
+            decision_seconds: OnceLock::new(),
+        }
     }
 }
 
@@ -155,6 +168,18 @@ impl<P: Platform> Usage<P> {
                 self.periods.write().reassign(rules);
             }
         }
+    }
+
+    /// Counts a request that matched no policy.
+    #[cold]
+    pub fn note_unmatched(&self, request: &Request) {
+        self.unmatched.lock().note(request);
+    }
+
+    pub fn traffic(&self) -> TrafficAnswer {
+        let unmatched = self.unmatched.lock().counts();
+        let decision_times = self.decision_seconds.get().map(decision_times::summed).unwrap_or_default();
+        TrafficAnswer { unmatched, decision_times }
     }
 
     fn policy(&self, rules: &Rules, id: PolicyId, keys: &[String]) -> Arc<Mutex<Counted<P>>> {

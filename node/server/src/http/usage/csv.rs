@@ -14,7 +14,7 @@ pub(super) fn of(usage: &UsageAnswer) -> String {
     for policy in &usage.policies {
         // The name of a policy consists of DNS names, so it is no formula and needs no quotes.
         let (name, error, domain) = (&policy.policy, policy.error, cell(&policy.domain));
-        for ClientUsage { client, hits, denied, near_limit } in &policy.clients {
+        for ClientUsage { client, hits, denied, near_limit, .. } in &policy.clients {
             let entries: Vec<_> = client.iter().map(|(key, value)| format!("{key}={value}")).collect();
             let client = cell(&entries.join(" "));
             let _ = write!(csv, "{name},{client},{hits},{denied},{near_limit},{error},{shared},{domain}\r\n");
