@@ -322,7 +322,6 @@ const tableAtNoon = async (page, id) => (await table(page, id)).map((row) => row
 test("a client is looked up with the keyboard only", async (context) => {
   const page = await openLoaded(context, 2);
   await page.keyboard.press("Tab");
-  await page.keyboard.press("Enter"); // Skip to Explain.
   assert.equal(await page.evaluate(() => document.activeElement.id), "client");
   await page.keyboard.type("c0-acme");
   await page.keyboard.press("Enter");
@@ -363,7 +362,7 @@ test("health and totals are at the top, without denials of shadow policies", asy
   await post(5, "/v1/locks/job", { domain: "no-policy", owner: "worker", ttl: "10m" });
   const page = await openLoaded(context, 5, { viewport: { width: 360, height: 640 } });
   await page.locator("#admitted-rate").getByText("now 0/s").waitFor();
-  const tiles = await page.locator(".tiles > div").allInnerTexts();
+  const tiles = await page.locator(".tiles > div:not(:has(#latency-total))").allInnerTexts();
   assert.deepEqual(tiles.map((tile) => tile.replace(/\s+/g, " ")), [
     "Cluster Healthy Led by node-5, 1 of 1 voter reachable",
     "Admitted 2 hits in 1 min now 0/s", "Denied 2 50 % of all hits now 0/s",
@@ -380,11 +379,11 @@ test("a curve is drawn to its scale, and forgotten hits are no dip in it", async
   const page = await openLoaded(context, 1);
   // In one turn of the page's event loop, so that no real answer comes between these.
   const drawn = await page.evaluate(async () => {
-    const { remember, largeCurve, smallCurve } = await import("./ui/curves.js");
-    const start = performance.now() + 3_600_000;
+    const { remember } = await import("./ui/history.js");
+    const { largeCurve, smallCurve } = await import("./ui/curves.js");
+    const start = Date.now() + 7_200_000;
     for (const [seconds, hits, denied] of [[0, 0, 0], [2, 200, 0], [4, 700, 100], [6, 50, 0], [10, 650, 0]]) {
-      performance.now = () => start + 1000 * seconds;
-      remember({ reporting: 99, hits, denied, policies: [{ policy: "p", hits, denied }] });
+      remember({ reporting: 99, hits, denied, policies: [{ policy: "p", hits, denied }] }, start + 1000 * seconds);
     }
     const all = (curve, tag, read) => [...curve.querySelectorAll(tag)].map(read);
     return [largeCurve("p"), smallCurve("p")].map((curve) =>
@@ -393,6 +392,133 @@ test("a curve is drawn to its scale, and forgotten hits are no dip in it", async
   // 100, 250 and 150 hits a second, and 50 denials. The top of the scale is at 0.
   const lines = ["0.0,66.7 25.0,16.7 100.0,50.0", "0.0,100.0 25.0,83.3 100.0,100.0"];
   assert.deepEqual(drawn, [[["300", "150", "0", "8 s ago", "now"], lines], [["300"], lines]]);
+});
+
+test("the last hour survives a reload with its gaps, but not a change of the cluster", async (context) => {
+  const page = await openLoaded(context, 1);
+  await page.evaluate(async () => {
+    const { remember } = await import("./ui/history.js");
+    const now = Date.now();
+    for (const minutes of [70, 50, 20]) {
+      for (const step of [0, 1, 2]) {
+        remember({ reporting: 3, hits: 100 * step, denied: 0, policies: [] }, now - 60_000 * minutes + 2000 * step);
+      }
+    }
+  });
+  await page.reload();
+  await page.locator("#traffic").getByText(/^5\d min ago/).waitFor();
+  const lengths = await page.evaluate(() => [...document.querySelectorAll("#traffic polyline")].map((line) => line.points.length));
+  assert.deepEqual(lengths.slice(0, 2), [2, 2]);
+  const ofAnother = await page.evaluate(async () => {
+    const { ratesOf, resume, TOTAL } = await import("./ui/history.js");
+    resume("another");
+    return ratesOf(TOTAL);
+  });
+  assert.deepEqual(ofAnother, []);
+});
+
+test("latency is that of the last minute, and a restart does not distort it", async (context) => {
+  const page = await openLoaded(context, 2);
+  await page.locator("#latency-total").getByText(/[≤>]\s[\d.]+\sm?s/).waitFor();
+  const shown = await page.evaluate(async () => {
+    const { showLatency } = await import("./ui/latency.js");
+    return [[0, 990, 999, 1000], [10, 1040, 1099, 1100], [70, 1040, 1197, 1200], [72, 0, 0, 0]].map(([seconds, ...counts]) => {
+      const latency = [500, 3_000_000, null].map((microseconds, index) => ({ microseconds, decisions: counts[index] }));
+      showLatency({ reporting: 99, latency }, 1000 * seconds);
+      return [...document.querySelectorAll("[id^=latency]")].map((line) => line.textContent.replace(/\s/g, " ")).join(", ");
+    });
+  });
+  assert.deepEqual(shown, [
+    "≤ 0.5 ms, median ≤ 0.5 ms, since the start", "≤ 3 s, median ≤ 0.5 ms, last 10 s", "> 3 s, median ≤ 3 s, last 60 s",
+    "–, not measured, since the start",
+  ]);
+});
+
+const logins = { domain: "login", countBy: ["user"], limits: [{ limit: 5, window: "10m", blockFor: "15m" }] };
+const tries = (count, domain, client) =>
+  post(5, "/v1/check", { checks: Array(count).fill({ domain, descriptors: [entries(client)] }) });
+
+// Runs the command that the page shows, as a user would paste it.
+async function runRemedy(page) {
+  const ratelimiter = `ratelimiter() { "$RATELIMITER_BIN" "$1" --server ${HOST}:21105 "\${@:2}"; }`;
+  const command = await page.locator(".remedy code").innerText();
+  const { status, stderr } = spawnSync("bash", ["-c", `${ratelimiter}; ${command}`], { encoding: "utf8", cwd: folder });
+  assert.equal(status, 0, `${command}: ${stderr}`);
+}
+
+test("a search for bob says until when he is blocked, at a URL, and its command frees him", async (context) => {
+  await startAlone(context, {
+    logins, pairs: { ...logins, domain: "vpn", countBy: ["user", "ip"] }, trial: { ...logins, domain: "mail", enforcement: "Shadow" },
+  });
+  const began = Date.now();
+  await tries(6, "login", { user: "bob" });
+  await tries(5, "login", { user: "ann" });
+  await tries(6, "mail", { user: "cy" });
+  for (const ip of ["192.0.2.1", "192.0.2.2"]) await tries(6, "vpn", { user: "eve", ip });
+  const page = await openLoaded(context, 5);
+  assert.equal((await rowOf(page, "policies", "logins"))[2], "5/10m then blocked for 15m");
+  assert.match((await rowOf(page, "clients", "bob"))[0], /^user=bob\sblocked for 1\d\smin$/);
+  assert.match((await rowOf(page, "clients", "cy"))[0], /^user=cy\swould be blocked for/);
+  assert.equal((await rowOf(page, "clients", "ann"))[0], "user=ann");
+  assert.match(await typed(page, "eve"), /^(ip=192\.0\.2\.[12] user=eve\sin vpn blocked for 1\d\smin\s+){2}/);
+  assert.doesNotMatch(await typed(page, "user=cy", "mail"), /Blocked until|reset/);
+  for (const text of ["user=bob", "bob"]) assert.match(await typed(page, text), /Blocked until .*UTC by default\/logins/);
+  assert.equal(page.url(), `${url(5)}/ui#client?domain=login&key.user=bob`);
+
+  await page.reload();
+  assert.equal(await page.locator(".remedy code").innerText(), "ratelimiter reset user=bob --domain login --policy default/logins");
+  const blockedAt = Date.parse(await page.locator(".remedy time").getAttribute("datetime")) - 15 * 60_000;
+  assert.ok(began - 30_000 < blockedAt && blockedAt < Date.now() + 30_000, `${blockedAt} after ${began}`);
+  await shoot(page, "page-blocked", ".tiles");
+  await page.setViewportSize({ width: 360, height: 640 });
+  await page.emulateMedia({ colorScheme: "dark" });
+  assert.deepEqual(await tooWide(page), []);
+  await assertAccessible(page);
+  await runRemedy(page);
+  await page.locator("#clients tr", { hasText: "bob" }).getByText("blocked").waitFor({ state: "detached" });
+  assert.match(await clicked(page, "bob"), /Admitted/);
+  await page.goBack();
+  await page.locator("#explanation").waitFor({ state: "hidden" });
+});
+
+test("the command that frees a client passes any name through a shell", async (context) => {
+  const domain = "-my domain";
+  await startAlone(context, { logins: { ...logins, domain, countBy: ["-user"] } });
+  const page = await openLoaded(context, 5);
+  for (const name of ["o'brien  $(echo x) `echo y`; !* <b>&#", "a\\'\n\u001b1\u202e\u00a0é😀", '"x"=y']) {
+    await tries(6, domain, { "-user": name });
+    await explained(page, () => page.goto(`${url(5)}/ui#client?${new URLSearchParams({ domain, "key.-user": name })}`));
+    await runRemedy(page);
+    await use(domain, { "-user": name });
+  }
+  await tries(6, domain, { "-user": "bob\0x" });
+  assert.match(await typed(page, String.raw`"bob\u0000x"`), /use POST \/v1\/reset/);
+});
+
+test("templates, limits for everybody and unmatched requests are shown", async (context) => {
+  await startAlone(context, {
+    exports: { domain: "api", countBy: ["user"], match: [{ key: "path", template: "/users/{id}/export/**" }] },
+    shared: { domain: "mail", countBy: [] },
+  });
+  await use("api", { user: "bob", path: "/users/7/export" });
+  await use("mail", { to: "ann" });
+  await tries(3, "api", { usr: "s3cret", path: "/" });
+  await tries(2, "api", { user: "s3cret", path: "/" });
+  await use("<i>\u202e", { "<b>\u001b": "s3cret", ["w".repeat(256)]: "s3cret" });
+  const page = await openLoaded(context, 5);
+  assert.deepEqual(await table(page, "unmatched"), [
+    ["api", "path, usr", "the closest policy needs user", "3"],
+    ["api", "path, user", "their values met no policy's conditions", "2"],
+    [String.raw`"<i>\u202e"`, String.raw`"<b>\u001b", ${"w".repeat(256)}`, "no enabled policy has this domain", "1"],
+  ]);
+  assert.equal((await rowOf(page, "policies", "shared"))[2], "1/24h for everybody");
+  assert.match(await clicked(page, "everybody"), /Denied.*default\/shared counts everybody/s);
+  assert.equal(await page.locator(".remedy").count(), 0);
+  assert.match(await clicked(page, "bob"), /Denied.*reset user=bob path=\/users\/any\/export\/any --domain api/s);
+  await page.setViewportSize({ width: 360, height: 640 });
+  assert.deepEqual(await tooWide(page), []);
+  await page.locator("#policies").getByRole("button", { name: "default/exports" }).click();
+  await page.getByRole("dialog").getByText("path matches /users/{id}/export/**").waitFor();
 });
 
 test("a policy shows its details, and leads from its clients to Explain", async (context) => {

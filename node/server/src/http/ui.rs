@@ -17,24 +17,29 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// `page.js` and the modules that it imports.
-const SCRIPTS: [(&str, &str); 17] = [
+const SCRIPTS: [(&str, &str); 22] = [
     ("/ui/page.js", include_str!("ui/page.js")),
     ("/ui/api.js", include_str!("ui/api.js")),
+    ("/ui/blocks.js", include_str!("ui/blocks.js")),
     ("/ui/curves.js", include_str!("ui/curves.js")),
     ("/ui/customer.js", include_str!("ui/customer.js")),
     ("/ui/customers.js", include_str!("ui/customers.js")),
     ("/ui/dom.js", include_str!("ui/dom.js")),
     ("/ui/events.js", include_str!("ui/events.js")),
     ("/ui/explain.js", include_str!("ui/explain.js")),
+    ("/ui/history.js", include_str!("ui/history.js")),
+    ("/ui/latency.js", include_str!("ui/latency.js")),
     ("/ui/links.js", include_str!("ui/links.js")),
     ("/ui/names.js", include_str!("ui/names.js")),
     ("/ui/overrides.js", include_str!("ui/overrides.js")),
     ("/ui/overview.js", include_str!("ui/overview.js")),
     ("/ui/periods.js", include_str!("ui/periods.js")),
     ("/ui/policy.js", include_str!("ui/policy.js")),
+    ("/ui/search.js", include_str!("ui/search.js")),
     ("/ui/spec.js", include_str!("ui/spec.js")),
     ("/ui/statement.js", include_str!("ui/statement.js")),
     ("/ui/status.js", include_str!("ui/status.js")),
+    ("/ui/unmatched.js", include_str!("ui/unmatched.js")),
 ];
 
 pub(super) fn routes() -> Router<Arc<Doors>> {

@@ -3,18 +3,23 @@
 /**
  * @typedef {Record<string, string>} Client The entries by which a policy counts.
  * @typedef {{key: string, exact?: string, in?: string[], prefix?: string, suffix?: string, cidr?: string[],
- *   not?: boolean}} Condition
+ *   template?: string, not?: boolean}} Condition
  * @typedef {{name: string, algorithm?: string, limit?: number, window?: string, burst?: number, holdTimeout?: string,
- *   period?: string, timeZone?: string, startsOn?: number, unit?: string, soft?: boolean, overflowTo?: string}} Limit
+ *   period?: string, timeZone?: string, startsOn?: number, unit?: string, soft?: boolean, overflowTo?: string,
+ *   blockFor?: string}} Limit
  * @typedef {{match: Condition[], limits?: Limit[], exempt?: boolean, expiresAt?: string, priority?: number}} Override
  * @typedef {{domain: string, match?: Condition[], countBy: string[], limits: Limit[], enforcement: string,
  *   overrides?: Override[], onUnavailable: string, consistency?: string, overdraft?: string,
  *   onExpiry?: string, keepUseFor?: string, accounts?: {thresholds?: number[], keepPeriods?: number, grace?: string},
  *   addresses?: {key: string, ipv4Prefix?: number, ipv6Prefix?: number}[]}} Spec
  * @typedef {{spec: Spec, owner: string, revision: number}} Policy
- * @typedef {{client: Client, hits: number, denied: number, nearLimit: number}} ClientUsage
- * @typedef {{policy: string, domain: string, hits: number, denied: number, error: number, clients: ClientUsage[]}} PolicyUsage
- * @typedef {{seconds: number, reporting: number, hits: number, denied: number, policies: PolicyUsage[]}} Usage
+ * @typedef {{client: Client, hits: number, denied: number, nearLimit: number, blockedSeconds?: number}} ClientUsage
+ * @typedef {{policy: string, domain: string, hits: number, denied: number, error: number, clients: ClientUsage[],
+ *   shadow?: boolean}} PolicyUsage
+ * @typedef {{domain: string, keys: string[], requests: number}} Unmatched
+ * @typedef {{microseconds: number | null, decisions: number}} LatencyBucket
+ * @typedef {{seconds: number, reporting: number, hits: number, denied: number, policies: PolicyUsage[],
+ *   unmatched?: Unmatched[], latency?: LatencyBucket[]}} Usage
  * @typedef {{client: Client, name: string, unit: string | null, start: string, end: string | null, limit: number,
  *   granted: number, used: number, reserved: number, overage: number, final: boolean, planLimit: number, keys?: Client,
  *   soft?: boolean, retired?: boolean, override?: string, drawn?: number, payer?: {name: string, period?: Period},

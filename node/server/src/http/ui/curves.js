@@ -1,39 +1,11 @@
-// Hits and denials per second since the page was opened, and their curves.
+// Draws hits and denials per second.
 
 import { element, number } from "./dom.js";
+import { GAP, isListed, ratesOf, spanOf, TOTAL } from "./history.js";
 
-/** @import {Usage} from "./api.js" */
-/** @typedef {{at: number, hits: number, denied: number}} Point */
+/** @import {Point} from "./history.js" */
 
-/** The name under which the totals are remembered. No policy has it. */
-export const TOTAL = "";
-// How far the curves go back, in milliseconds.
-const SPAN_MAX = 180_000;
 const SVG = "http://www.w3.org/2000/svg";
-
-/** @type {Map<string, {counted: Point, reporting: number, rates: Point[]}>} */
-let history = new Map();
-
-/**
- * Adds the rates since the last answer.
- * @param {Usage} usage
- */
-export function remember(usage) {
-  const [at, { reporting }] = [performance.now(), usage];
-  history = new Map([{ ...usage, policy: TOTAL }, ...usage.policies].map(({ policy, hits, denied }) => {
-    const before = history.get(policy);
-    const rates = before?.rates.filter((rate) => at - rate.at <= SPAN_MAX) ?? [];
-    // There is no rate when a node has forgotten old hits, or when those of a member that reports again seem to be new.
-    if (before?.reporting === reporting && hits >= before.counted.hits && denied >= before.counted.denied) {
-      const seconds = (at - before.counted.at) / 1000;
-      rates.push({ at, hits: (hits - before.counted.hits) / seconds, denied: (denied - before.counted.denied) / seconds });
-    }
-    return [policy, { counted: { at, hits, denied }, reporting, rates }];
-  }));
-}
-
-/** @param {string} name */
-export const ratesOf = (name) => history.get(name)?.rates ?? [];
 
 /**
  * A rare hit must not look like none.
@@ -52,12 +24,23 @@ function scaleOf(rates) {
 }
 
 /**
- * All curves share one axis of time, also those that began later.
+ * The curves of all policies share one axis of time, also those that began later.
+ * @param {string} name
+ */
+function timesOf(name) {
+  const all = [...ratesOf(name), ...ratesOf(TOTAL)].map((rate) => rate.at);
+  const last = Math.max(...all);
+  const first = Math.min(...all.filter((at) => last - at <= spanOf(name)));
+  return { first, span: last - first };
+}
+
+/**
+ * Splits a curve where the tab has seen nothing.
  * @param {Point[]} rates
  */
-function timesOf(rates) {
-  const all = [...rates, ...ratesOf(TOTAL)].map((rate) => rate.at);
-  return { first: Math.min(...all), span: Math.max(...all) - Math.min(...all) };
+function stretchesOf(rates) {
+  const starts = [...rates.keys()].filter((index) => index === 0 || rates[index].at - rates[index - 1].at > GAP);
+  return starts.map((start, index) => rates.slice(start, starts[index + 1])).filter((stretch) => stretch.length > 1);
 }
 
 /**
@@ -70,16 +53,22 @@ function shape(tag, attributes) {
   return made;
 }
 
-/** @param {Point[]} rates At least two. */
-function picture(rates) {
-  const [top, { first, span }, last] = [scaleOf(rates), timesOf(rates), rates[rates.length - 1]];
+/** @param {string} name It has at least two rates. */
+function picture(name) {
+  const rates = ratesOf(name);
+  const top = scaleOf(rates);
+  const { first, span } = timesOf(name);
+  const last = rates[rates.length - 1];
   const label = `now ${rateText(last.hits)} hits and ${rateText(last.denied)} denials per second, on a scale to ${number(top)}`;
   const made = shape("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": label });
-  /** @param {"hits" | "denied"} kind */
-  const points = (kind) =>
-    rates.map((rate) => `${(100 * (rate.at - first) / span).toFixed(1)},${(100 - 100 * rate[kind] / top).toFixed(1)}`).join(" ");
-  made.append(shape("path", { d: "M0 0H100M0 50H100M0 100H100" }), shape("polyline", { points: points("hits"), class: "hits" }));
-  if (rates.some((rate) => rate.denied > 0)) made.append(shape("polyline", { points: points("denied"), class: "denials" }));
+  /** @type {(stretch: Point[], kind: "hits" | "denied") => string} */
+  const points = (stretch, kind) =>
+    stretch.map((rate) => `${(100 * (rate.at - first) / span).toFixed(1)},${(100 - 100 * rate[kind] / top).toFixed(1)}`).join(" ");
+  made.append(shape("path", { d: "M0 0H100M0 50H100M0 100H100" }));
+  for (const stretch of stretchesOf(rates)) {
+    made.append(shape("polyline", { points: points(stretch, "hits"), class: "hits" }));
+    if (stretch.some((rate) => rate.denied > 0)) made.append(shape("polyline", { points: points(stretch, "denied"), class: "denials" }));
+  }
   return made;
 }
 
@@ -91,7 +80,7 @@ export function smallCurve(name) {
   const rates = ratesOf(name);
   if (rates.length < 2) return element("span", "…", { className: "soft" });
   if (rates.every((rate) => rate.hits === 0)) return element("span", "idle", { className: "soft" });
-  return element("div", [element("small", scaleOf(rates), { ariaHidden: "true" }), picture(rates)], { className: "small-curve" });
+  return element("div", [element("small", scaleOf(rates), { ariaHidden: "true" }), picture(name)], { className: "small-curve" });
 }
 
 /**
@@ -101,13 +90,15 @@ export function smallCurve(name) {
 export function largeCurve(name) {
   const rates = ratesOf(name);
   if (rates.length < 2) {
-    const why = history.has(name) ? "The curve begins in a few seconds." : "It is not among the policies that were used most.";
+    const why = isListed(name) ? "The curve begins in a few seconds." : "It is not among the policies that were used most.";
     return element("p", why, { className: "no-curve" });
   }
-  const [top, seconds] = [scaleOf(rates), Math.round(timesOf(rates).span / 1000)];
+  const top = scaleOf(rates);
+  const seconds = Math.round(timesOf(name).span / 1000);
+  const age = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
   /** @type {(className: string, marks: (string | number)[]) => HTMLElement} */
   const axis = (className, marks) =>
     element("div", marks.map((mark) => element("small", mark)), { className, ariaHidden: "true" });
-  const parts = [axis("rates", [top, top / 2, 0]), picture(rates), axis("times", [`${seconds} s ago`, "now"])];
+  const parts = [axis("rates", [top, top / 2, 0]), picture(name), axis("times", [`${age} ago`, "now"])];
   return element("div", parts, { className: "large-curve" });
 }

@@ -64,11 +64,11 @@ export function setTitle(parts) {
 export const foreign = (text) => element("bdi", text, { className: text.length > UNBROKEN_MAX ? "long" : "" });
 
 /**
- * The entries of a client. On a narrow screen, a value goes below its key.
+ * The entries of a client. On a narrow screen, a value goes below its key. A policy with `countBy: []` has none.
  * @param {Client} client
  */
-export const clientName = (client) =>
-  entryTexts(client).flatMap(([key, value], index) => [index > 0 ? " " : "", foreign(key), "=", element("wbr"), foreign(value)]);
+export const clientName = (client) => Object.keys(client).length === 0 ? ["everybody"]
+  : entryTexts(client).flatMap(([key, value], index) => [index > 0 ? " " : "", foreign(key), "=", element("wbr"), foreign(value)]);
 
 /**
  * The same for the client of an account, whose values the node has not masked.
@@ -105,12 +105,12 @@ export const row = (cells) =>
 
 /**
  * A row whose second column is its domain. A narrow screen has no room for that column, and shows it below the name.
- * @param {Content} name
+ * @param {Content | Content[]} name
  * @param {string} domain
  * @param {(Content | Content[])[]} cells
  */
 export const rowInDomain = (name, domain, cells) =>
-  row([[name, element("small", foreign(domain), { className: "narrow" })], foreign(domain), ...cells]);
+  row([[...[name].flat(), element("small", foreign(domain), { className: "narrow" })], foreign(domain), ...cells]);
 
 /**
  * Shows rows in the body of a table, or why it has none. Each cell gets the class of its column.
@@ -129,6 +129,17 @@ export function fill(id, rows, empty) {
 }
 
 /**
+ * What identifies a row: its first cell without the part that counts down.
+ * @param {Element} cell
+ */
+function steadyPart(cell) {
+  if (!cell.querySelector(".changing")) return cell;
+  const copy = /** @type {Element} */ (cell.cloneNode(true));
+  copy.querySelector(".changing")?.remove();
+  return copy;
+}
+
+/**
  * Keeps the cells that have not changed, so that a refresh takes away no focus, selection or click.
  * @param {HTMLElement} body
  * @param {HTMLElement[]} rows
@@ -137,9 +148,11 @@ function update(body, rows) {
   const focused = document.activeElement;
   const old = [...body.children];
   const lines = rows.map((fresh) => {
-    const at = old.findIndex((line) => line.children[0].isEqualNode(fresh.children[0]));
+    const name = steadyPart(fresh.children[0]);
+    const at = old.findIndex((line) => steadyPart(line.children[0]).isEqualNode(name));
     if (at < 0) return fresh;
     const [line] = old.splice(at, 1);
+    line.children[0].querySelector(".changing")?.replaceWith(fresh.querySelector(".changing")?.cloneNode(true) ?? "");
     for (const [index, cell] of [...fresh.children].entries()) {
       if (!cell.isEqualNode(line.children[index])) line.children[index].replaceWith(cell);
     }

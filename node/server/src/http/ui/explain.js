@@ -1,14 +1,18 @@
 // Asks what would be decided about a client, and shows why.
 
 import { ask } from "./api.js";
+import { blockedSecondsOf, blockedTag, describeRemedy } from "./blocks.js";
 import { action, amount, clientName, count, element, find, foreign, number } from "./dom.js";
+import { explanationLink, linkedQuestion, searchLink } from "./links.js";
 import { entryTexts, quoted, readEntries, shownValue, unquoted } from "./names.js";
-import { example, firstAddress } from "./spec.js";
+import { findDenials } from "./search.js";
+import { requestEntries } from "./spec.js";
 
-/** @import {Client, Spec} from "./api.js" */
+/** @import {Client, Policy, Spec} from "./api.js" */
+/** @import {Finding} from "./search.js" */
 /**
  * @typedef {{name: string, algorithm: string, remaining: number, limit: number, used?: number, unit?: string, soft?: boolean,
- *   resetAt?: string, overflowTo?: string}} AppliedLimit
+ *   resetAt?: string, overflowTo?: string, retrySeconds: number | null, blockedSeconds?: number}} AppliedLimit
  * @typedef {{policy: string, client: Client, enforcement: string, overriddenFor?: string, quotaOverride?: string,
  *   exempt?: boolean, warnings?: string[], overrideKeys?: string[], limits: AppliedLimit[]}} Applied
  * @typedef {{admitted: boolean, summary: string, domain: string, otherDomains: string[], policies: Applied[],
@@ -24,14 +28,19 @@ const clientField = /** @type {HTMLInputElement} */ (find("client"));
 const domainField = /** @type {HTMLInputElement} */ (find("domain"));
 /** @type {Set<string>} */
 let knownKeys = new Set();
+/** @type {Map<string, Policy>} */
+let knownPolicies = new Map();
 let questions = 0;
+let isDomainFilledIn = false;
 
 /**
  * Learns which domains to offer, and which words are keys.
- * @param {Spec[]} specs
+ * @param {Map<string, Policy>} policies
  * @param {string[]} domains
  */
-export function learnPolicies(specs, domains) {
+export function learnPolicies(policies, domains) {
+  knownPolicies = policies;
+  const specs = [...policies.values()].map(({ spec }) => spec);
   knownKeys = new Set(specs.flatMap(({ countBy, match = [], overrides = [] }) =>
     [...countBy, ...[...match, ...overrides.flatMap((override) => override.match)].map(({ key }) => key)]));
   find("domains").replaceChildren(...domains.map((domain) => element("option", [], { value: quoted(domain) })));
@@ -47,23 +56,6 @@ export const clientLink = (client, domain, spec) =>
   action(clientName(client), "Explain this client", () => explainClient(client, domain, spec));
 
 /**
- * The entries of a request that a policy would count for a client, and those of them that its conditions require.
- * @param {Client} client
- * @param {string} domain
- * @param {Spec} [spec]
- */
-export function requestEntries(client, domain, spec) {
-  // The usage has only the entries that the policy counts by. Without the others, the policy would not apply.
-  const required = (spec?.match ?? []).filter(({ key, not }) => !not && !Object.hasOwn(client, key))
-    .map((condition) => [condition.key, shownValue(domain, condition.key, example(condition))]);
-  // Requests have addresses, and the usage has their networks.
-  const addresses = (spec?.addresses ?? []).map(({ key }) => [key, firstAddress(client[key] ?? "")]);
-  /** @type {Client} */
-  const entries = { ...client, ...Object.fromEntries([...addresses, ...required]) };
-  return { entries, required };
-}
-
-/**
  * Fills in the fields for a client that a policy has counted, and explains it.
  * @param {Client} client
  * @param {string} domain
@@ -71,11 +63,13 @@ export function requestEntries(client, domain, spec) {
  */
 export function explainClient(client, domain, spec) {
   const { entries, required } = requestEntries(client, domain, spec);
+  // A request needs an entry, even if its policy counts everybody together.
+  if (Object.keys(entries).length === 0) entries.client_id = "anybody";
   setClient(entries);
-  domainField.value = quoted(domain);
+  fillInDomain(domain);
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   clientField.focus({ preventScroll: true });
-  find("explain").closest("section")?.scrollIntoView();
+  scrollTo(0, 0);
   if (Object.values(client).some((value) => SHORTENED.test(value))) {
     questions++;
     find("explanation").replaceChildren(warning("The table shortens names of more than 64 bytes. Enter the whole name."));
@@ -84,6 +78,26 @@ export function explainClient(client, domain, spec) {
   const notes = required.length > 0 ? [`Added for the conditions of the policy: ${required.map(([key]) => key).join(", ")}.`] : [];
   const fixed = (spec?.match ?? []).filter(({ exact, in: values, not }) => !not && (exact !== undefined || values?.length === 1));
   explain(notes, { entries, certain: new Set([...Object.keys(client), ...fixed.map(({ key }) => key)]), spec });
+}
+
+/** Explains the client that the address of the page names, or removes the explanation if it names none. */
+export function explainLinked() {
+  const { name, entries, domain } = linkedQuestion();
+  if (entries) setClient(entries);
+  else if (name) clientField.value = quoted(name);
+  else {
+    questions++;
+    find("explanation").replaceChildren();
+    return;
+  }
+  fillInDomain(domain ?? "");
+  explain();
+}
+
+/** @param {string} domain */
+function fillInDomain(domain) {
+  domainField.value = domain && quoted(domain);
+  isDomainFilledIn = true;
 }
 
 /** @param {Client} entries */
@@ -138,45 +152,94 @@ function question() {
 }
 
 /**
+ * @param {{key: string, value: string}[]} entries
+ * @param {string} domain
+ */
+const shownEntries = (entries, domain) => Object.fromEntries(entries.map(({ key, value }) => [key, shownValue(domain, key, value)]));
+
+/**
  * @param {string[]} notes
  * @param {Clicked} [clicked]
  */
 async function explain(notes = [], clicked) {
-  const [own, check] = [++questions, question()];
-  const asked = Object.fromEntries(check.descriptors[0].map(({ key, value }) => [key, shownValue(check.domain, key, value)]));
-  const answer = await ask("v1/explain", check).then((answer) => answerOrQuestion(answer, clicked), (error) => [element("p", error.message, { className: "bad" })]);
+  const own = ++questions;
+  const check = question();
+  const text = clientField.value.trim();
+  const asked = shownEntries(check.descriptors[0], check.domain);
+  const name = asked.client_id === unquoted(text) ? asked.client_id : undefined;
+  const domain = domainField.value.trim() || check.domain !== "default" ? check.domain : undefined;
+  const [answer, search] = await Promise.all([
+    ask("v1/explain", check).catch((error) => error),
+    name || !domain ? findDenials({ name, entries: asked, domain }, knownPolicies) : undefined,
+  ]);
   // The answer to an earlier question may come later.
   if (own !== questions) return;
+  const found = search?.found.filter(({ client, spec }) =>
+    explanationLink(requestEntries(client, spec.domain, spec).entries, spec.domain) !== explanationLink(asked, check.domain)) ?? [];
+  if (answer.admitted && found.length === 1 && found[0].blockedSeconds > 0) {
+    explainClient(found[0].client, found[0].spec.domain, found[0].spec);
+    return;
+  }
+  // Unlike `asked`, this has the hits and costs.
+  const typed = shownEntries(readEntries(text, knownKeys), check.domain);
+  showAddress(name ? searchLink(name, domain ?? "") : explanationLink(typed, domain ?? ""));
   const about = element("p", [...clientName(asked), " in the domain ", foreign(check.domain)], { className: "soft" });
-  find("explanation").replaceChildren(about, ...notes.map(warning), ...answer);
+  const parts = answer instanceof Error ? [element("p", answer.message, { className: "bad" })] : answerOrQuestion(answer, asked, clicked);
+  if (search?.isComplete === false) parts.push(warning("Not all policies were searched. Enter the client's keys and its domain."));
+  find("explanation").replaceChildren(...found.map(describeFinding), about, ...notes.map(warning), ...parts);
+}
+
+/**
+ * All explanations in a row are one step of the browser's history, so that Back leaves them even after a search has led on.
+ * @param {string} link
+ */
+function showAddress(link) {
+  if (location.hash.startsWith("#client")) history.replaceState(null, "", link);
+  else history.pushState(null, "", link);
+}
+
+/**
+ * Only a block is certain. Another denial may depend on keys that the search has not tried.
+ * @param {Finding} finding
+ */
+function describeFinding({ client, spec, blockedSeconds }) {
+  const state = blockedSeconds ? blockedTag(blockedSeconds) : [" ", element("small", "may be denied", { className: "tag" })];
+  return element("p", [clientLink(client, spec.domain, spec), " in ", foreign(spec.domain), ...state], { className: "finding" });
 }
 
 /**
  * A client in a table may have sent more keys than it is counted by. A denial without them may be wrong, so it is not shown.
+ * A block is shown, because it holds under any limit.
  * @param {Explanation} answer
+ * @param {Client} asked
  * @param {Clicked} [clicked]
  */
-function answerOrQuestion(answer, clicked) {
+function answerOrQuestion(answer, asked, clicked) {
   const keys = new Set(answer.policies.flatMap(({ overrideKeys = [] }) => overrideKeys));
   const unknown = [...keys].filter((key) => !clicked?.certain.has(key));
-  if (!clicked || unknown.length === 0) return describe(answer);
-  const meanwhile = answer.admitted ? [element("p", "For the entries above:", { className: "soft" }), ...describe(answer)] : [];
+  if (!clicked || unknown.length === 0) return describe(answer, asked);
+  const isShown = answer.admitted || answer.policies.some(blockedSecondsOf);
+  const meanwhile = isShown ? [element("p", "For the entries above:", { className: "soft" }), ...describe(answer, asked)] : [];
   return [...askFor(unknown, clicked), ...meanwhile];
 }
 
-/** @param {Explanation} answer */
-function describe({ admitted, summary, otherDomains, policies, others, othersOmitted }) {
+/**
+ * @param {Explanation} answer
+ * @param {Client} asked
+ */
+function describe({ admitted, summary, domain, otherDomains, policies, others, othersOmitted }, asked) {
   // A number stays on the line of its unit.
   const result = element("p", summary.replace(/(\d) (s|min|h|days)\b/g, "$1\u00a0$2"), { className: admitted ? "result" : "bad" });
   const elsewhere = otherDomains.map((domain) => element("button", ["Explain in ", foreign(domain)], {
     type: "button",
     onclick: () => {
-      domainField.value = quoted(domain);
+      fillInDomain(domain);
       domainField.focus();
       explain();
     },
   }));
-  const parts = [result, element("ul", policies.map(describeApplied)), element("div", elsewhere, { className: "controls" })];
+  const remedies = admitted ? [] : policies.flatMap((applied) => describeRemedy(applied, asked, domain));
+  const parts = [result, ...remedies, element("ul", policies.map(describeApplied)), element("div", elsewhere, { className: "controls" })];
   if (others.length === 0) return parts;
   const title = element("summary", `${count(others.length + othersOmitted, "policy does", "policies do")} not apply`);
   const reasons = others.map(({ policy, reason }) => element("li", `${policy}: ${reason}`));
@@ -206,4 +269,13 @@ function describeApplied({ policy, client, enforcement, limits, overriddenFor, q
 find("explain").addEventListener("submit", (event) => {
   event.preventDefault();
   explain();
+});
+
+// A new name is searched in all domains again, unless the user has entered one.
+clientField.addEventListener("input", () => {
+  if (isDomainFilledIn && !clientField.value.includes("=")) domainField.value = "";
+});
+
+domainField.addEventListener("input", () => {
+  isDomainFilledIn = false;
 });

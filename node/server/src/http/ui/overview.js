@@ -1,7 +1,8 @@
 // The top of the page: whether the cluster is healthy, and how much it does.
 
-import { largeCurve, ratesOf, rateText, TOTAL } from "./curves.js";
+import { largeCurve, rateText } from "./curves.js";
 import { count, find, number, setText, setTitle } from "./dom.js";
+import { GAP, ratesOf, TOTAL } from "./history.js";
 
 /** @import {Cluster, Usage} from "./api.js" */
 
@@ -54,7 +55,7 @@ function share(part, all) {
 
 /** @param {Usage} usage */
 export function showTotals(usage) {
-  const now = ratesOf(TOTAL).at(-1);
+  const now = ratesOf(TOTAL).filter(({ at }) => Date.now() - at <= GAP).at(-1);
   showTile("admitted", number(usage.hits - usage.denied), `hits in ${minutesOf(usage)} min`);
   showTile("denied", number(usage.denied), `${share(usage.denied, usage.hits)} % of all hits`);
   setText("admitted-rate", `now ${now ? rateText(Math.max(0, now.hits - now.denied)) : "…"}/s`);

@@ -1,16 +1,20 @@
 // Shows the state of a cluster, as the node that serves this page knows it: asks it again and again, and fills the tables.
 
 import { ask, download, session } from "./api.js";
-import { remember, smallCurve } from "./curves.js";
+import { blockedTag, learnClock } from "./blocks.js";
+import { smallCurve } from "./curves.js";
 import { customerKeys, openCustomer, readCustomer } from "./customer.js";
 import { forgetCustomers, offerCustomers, showCustomers } from "./customers.js";
 import { action, amount, count, element, fill, find, foreign, number, row, rowInDomain, setText, setTitle } from "./dom.js";
-import { clientLink, explainClient, learnPolicies } from "./explain.js";
+import { clientLink, explainClient, explainLinked, learnPolicies } from "./explain.js";
+import { remember, resume } from "./history.js";
+import { showLatency } from "./latency.js";
 import { linked } from "./links.js";
 import { minutesOf, showHealth, showState, showTile, showTotals } from "./overview.js";
 import { clientFigures, LOWER_BOUNDS, openPolicy, refreshPolicy } from "./policy.js";
 import { limitText, unitOf } from "./spec.js";
 import { learnDate } from "./statement.js";
+import { showUnmatched } from "./unmatched.js";
 
 const INTERVAL = 2000;
 // Policies and clients in their tables, and policies after "Show more".
@@ -39,6 +43,7 @@ function showCluster(cluster) {
   const leader = nameOf(cluster.leader);
   showHealth(cluster);
   learnDate(cluster.date);
+  learnClock(cluster.date);
   const seenBy = nameOf(cluster.node) ? `, as ${nameOf(cluster.node)} sees it` : "";
   setText("cluster", cluster.clusterId ? `Cluster ${cluster.clusterId}, revision ${cluster.revision}${seenBy}` : "");
   const members = cluster.members.toSorted((a, b) => byName(a.name, b.name));
@@ -49,7 +54,8 @@ function showCluster(cluster) {
   }), "none");
   const waits = cluster.autopilot?.waits.map((wait) => `Autopilot waits: ${wait.message}`) ?? [];
   const operation = cluster.autopilot?.operation ? [`Autopilot: ${cluster.autopilot.operation}`] : [];
-  const notes = [...operation, ...waits, ...clockNotes(cluster)];
+  const reload = cluster.policyReloadFailed ? ["This node could not reload its policy files. Its log says why."] : [];
+  const notes = [...operation, ...waits, ...reload, ...clockNotes(cluster)];
   find("autopilot").replaceChildren(...notes.map((text) => element("li", text)));
   return leader ? "" : "The cluster has no leader, so it makes no decisions.";
 }
@@ -61,7 +67,7 @@ async function loadPolicies() {
   policies = new Map(list.policies.map((policy) => [`${policy.metadata.namespace}/${policy.metadata.name}`, policy]));
   const specs = list.policies.map((policy) => policy.spec);
   const domains = [...new Set(specs.map((spec) => spec.domain))].sort(byName);
-  learnPolicies(specs, domains);
+  learnPolicies(policies, domains);
   const unenforced = specs.filter((spec) => spec.enforcement !== "Enforce").length;
   const note = `in ${count(domains.length, "domain")}${unenforced > 0 ? `, ${number(unenforced)} not enforced` : ""}`;
   showTile("policies", number(specs.length), note);
@@ -85,6 +91,7 @@ function followLink() {
   else setTitle({ page: "" });
   // Until the policies are known, the node may still ask for a token.
   if (revision < 0) return;
+  explainLinked();
   if (client) {
     find("customer-explain").hidden = !policies.has(policy);
     scrollTo(0, 0);
@@ -122,21 +129,25 @@ function showPolicies() {
   const unlisted = usage.policiesOmitted > 0 ? `≤ ${number(usage.policies.at(-1).hits)}` : 0;
   fill("policies", fitting.slice(0, rowsMax).map(({ name, spec, hits, denied }) => {
     const figures = used.has(name) ? [hits - denied, denied, smallCurve(name)] : [unlisted, unlisted, ""];
-    return rowInDomain(policyLink(name), spec.domain, [spec.limits.map(limitText).join(", "), ...figures]);
+    const limits = spec.limits.map(limitText).join(", ") + (spec.countBy.length === 0 ? " for everybody" : "");
+    return rowInDomain(policyLink(name), spec.domain, [limits, ...figures]);
   }), "none");
 }
 
 function showClients() {
   const restarted = usage.restarted > 0 ? `; ${usage.restarted} restarted and lost earlier counts` : "";
-  const all = usage.policies.flatMap(({ policy, domain, error, clients }) =>
-    clients.map((client) => ({ policy, domain, error, ...client })));
-  const clients = all.sort((a, b) => (b.hits - b.error) - (a.hits - a.error)).slice(0, ROWS_FIRST);
+  const all = usage.policies.flatMap(({ policy, domain, error, shadow, clients }) =>
+    clients.map((client) => ({ policy, domain, error, shadow, ...client })));
+  all.sort((a, b) => (b.hits - b.error) - (a.hits - a.error));
+  // A few failed logins make no client heavy.
+  const blocked = all.slice(ROWS_FIRST).filter(({ blockedSeconds }) => blockedSeconds);
+  const clients = [...all.slice(0, ROWS_FIRST), ...blocked.slice(0, ROWS_FIRST)];
   const inexact = clients.some(({ error }) => error > 0) ? `. ${LOWER_BOUNDS}` : "";
   const reporting = `from ${usage.reporting} of ${count(usage.members, "member")}`;
   setText("span", `Estimates for the last ${minutesOf(usage)} min, ${reporting}${restarted}${inexact}`);
-  fill("clients", clients.map(({ policy, domain, client, error, ...counted }) => {
-    const line = rowInDomain(clientLink(client, domain, policies.get(policy)?.spec), domain,
-      [policyLink(policy), ...clientFigures(counted, error)]);
+  fill("clients", clients.map(({ policy, domain, client, error, shadow, ...counted }) => {
+    const name = [clientLink(client, domain, policies.get(policy)?.spec), ...blockedTag(counted.blockedSeconds, shadow)];
+    const line = rowInDomain(name, domain, [policyLink(policy), ...clientFigures(counted, error)]);
     // The same client may be counted by another policy, with other conditions.
     line.cells[0].dataset.policy = `${policy} ${policies.get(policy)?.revision}`;
     return line;
@@ -230,9 +241,12 @@ async function refresh() {
     if (session.token) sessionStorage.setItem("token", session.token);
     const problem = showCluster(cluster);
     usage = await ask("v1/usage");
+    resume(cluster.clusterId);
     remember(usage);
     if (cluster.revision !== revision) await loadPolicies();
     showTotals(usage);
+    showLatency(usage);
+    showUnmatched(usage.unmatched ?? [], [...policies.values()].map(({ spec }) => spec), minutesOf(usage));
     showPolicies();
     showClients();
     refreshPolicy(policies, usage);

@@ -1,5 +1,6 @@
 // The details of one policy, in a dialog.
 
+import { blockedTag } from "./blocks.js";
 import { largeCurve } from "./curves.js";
 import { showNearest } from "./customers.js";
 import { count, element, fill, find, foreign, number, row, setText } from "./dom.js";
@@ -44,7 +45,8 @@ function accountsText({ thresholds = [], keepPeriods = 2, grace }) {
  */
 function facts(name, { spec, owner, revision }) {
   const { domain, match = [], overrides = [], addresses = [] } = spec;
-  const applies = match.length > 0 ? conditionsText(domain, match) : ["all requests with its keys"];
+  const isShared = spec.countBy.length === 0;
+  const applies = match.length > 0 ? conditionsText(domain, match) : [isShared ? "all requests" : "all requests with its keys"];
   const networks = new Map(addresses.map(({ key, ipv4Prefix = 32, ipv6Prefix = 64 }) =>
     [key, `, by network: /${ipv4Prefix} for IPv4, /${ipv6Prefix} for IPv6`]));
   /** @type {(limit: Limit) => string} */
@@ -53,7 +55,7 @@ function facts(name, { spec, owner, revision }) {
   const terms = [
     ["Domain", [[foreign(domain)]]],
     ["Applies to", [[...applies, FALLBACKS.includes(name) ? ", if no other policy applies" : ""]]],
-    ["Counts by", spec.countBy.map((key) => [foreign(key), networks.get(key) ?? ""])],
+    ["Counts by", isShared ? [["one counter for everybody"]] : spec.countBy.map((key) => [foreign(key), networks.get(key) ?? ""])],
     ["Limits", spec.limits.map((limit) => [`${namedLimitText(limit)} (${kind(limit)})`])],
     ["Accounts", spec.accounts ? [[accountsText(spec.accounts)]] : []],
     ["Inline overrides", overrides.map((override) =>
@@ -103,8 +105,10 @@ export function refreshPolicy(policies, usage) {
   refreshOverrides(policy?.spec);
   find("policy-curve").replaceChildren(largeCurve(shown.name));
   const used = usage.policies.find((used) => used.policy === shown.name);
-  const rows = used?.clients.map((counted) =>
-    row([clientLink(counted.client, used.domain, policy?.spec), ...clientFigures(counted, used.error)]));
+  const rows = used?.clients.map((counted) => {
+    const name = [clientLink(counted.client, used.domain, policy?.spec), ...blockedTag(counted.blockedSeconds, used.shadow)];
+    return row([name, ...clientFigures(counted, used.error)]);
+  });
   setText("policy-bounds", used?.error ? LOWER_BOUNDS : "");
   fill("policy-clients", rows ?? [], "none");
 }

@@ -3,7 +3,7 @@
 import { amount, foreign, number } from "./dom.js";
 import { quoted, shownValue } from "./names.js";
 
-/** @import {Condition, Limit, Override, Spec} from "./api.js" */
+/** @import {Client, Condition, Limit, Override, Spec} from "./api.js" */
 
 // The longest list of values or networks that is written in full.
 const LISTED_MAX = 8;
@@ -24,13 +24,13 @@ function figuresText({ algorithm, limit, window, burst, period, unit, soft }) {
 }
 
 /** @param {Limit} limit */
-const overflowText = ({ overflowTo }) => (overflowTo ? ` then ${overflowTo}` : "");
+const beyondText = ({ overflowTo, blockFor }) => (overflowTo ? ` then ${overflowTo}` : blockFor ? ` then blocked for ${blockFor}` : "");
 
 /**
- * The same with the balance that pays for more.
+ * The same with the balance that pays for more, or the block that follows.
  * @param {Limit} limit
  */
-export const limitText = (limit) => figuresText(limit) + overflowText(limit);
+export const limitText = (limit) => figuresText(limit) + beyondText(limit);
 
 /**
  * The same with its name, and where its calendar windows begin.
@@ -38,7 +38,7 @@ export const limitText = (limit) => figuresText(limit) + overflowText(limit);
  */
 export function namedLimitText(limit) {
   const parts = [figuresText(limit), limit.startsOn && `from day ${limit.startsOn}`, limit.timeZone && `in ${limit.timeZone}`];
-  return `${limit.name}: ${parts.filter(Boolean).join(" ")}${overflowText(limit)}`;
+  return `${limit.name}: ${parts.filter(Boolean).join(" ")}${beyondText(limit)}`;
 }
 
 /**
@@ -67,10 +67,11 @@ export function effectText({ limits = [], exempt, priority }, spec) {
  * @param {Condition} condition
  * @returns {[string, string, string[]]}
  */
-function test({ exact, in: values, prefix, suffix, cidr }) {
+function test({ exact, in: values, prefix, suffix, template, cidr }) {
   if (exact !== undefined) return ["is", "is not", [exact]];
   if (prefix !== undefined) return ["begins with", "does not begin with", [prefix]];
   if (suffix !== undefined) return ["ends with", "does not end with", [suffix]];
+  if (template !== undefined) return ["matches", "does not match", [template]];
   if (values) return ["is one of", "is none of", values];
   return cidr ? ["is in", "is not in", cidr] : ["is present", "is not present", []];
 }
@@ -91,13 +92,31 @@ export const conditionsText = (domain, conditions) => conditions.flatMap((condit
  * The first address of a network. Other texts are unchanged.
  * @param {string} text
  */
-export const firstAddress = (text) => text.replace(/^([\da-f]*[.:][\da-f.:]*)\/\d+$/, "$1");
+const firstAddress = (text) => text.replace(/^([\da-f]*[.:][\da-f.:]*)\/\d+$/, "$1");
 
 /**
  * A value for which a condition without `not` holds.
  * @param {Condition} condition
  */
-export function example(condition) {
+function example(condition) {
   const [value = "any"] = test(condition)[2];
+  if (condition.template) return value.replace(/\{[^}]*\}|\*+/g, "any");
   return condition.cidr ? firstAddress(value) : value;
+}
+
+/**
+ * The entries of a request that a policy would count for a client, and those of them that its conditions require.
+ * @param {Client} client
+ * @param {string} domain
+ * @param {Spec} [spec]
+ */
+export function requestEntries(client, domain, spec) {
+  // The usage has only the entries that the policy counts by. Without the others, the policy would not apply.
+  const required = (spec?.match ?? []).filter(({ key, not }) => !not && !Object.hasOwn(client, key))
+    .map((condition) => [condition.key, shownValue(domain, condition.key, example(condition))]);
+  // Requests have addresses, and the usage has their networks.
+  const addresses = (spec?.addresses ?? []).map(({ key }) => [key, firstAddress(client[key] ?? "")]);
+  /** @type {Client} */
+  const entries = { ...client, ...Object.fromEntries([...addresses, ...required]) };
+  return { entries, required };
 }

@@ -2,10 +2,9 @@
 
 import { ask } from "./api.js";
 import { amount, customerName, element, fill, find, foreign, number, row, setText } from "./dom.js";
-import { requestEntries } from "./explain.js";
 import { keyParameters } from "./links.js";
 import { creditText, hasCredit, left, timeText } from "./periods.js";
-import { conditionsText, effectText } from "./spec.js";
+import { conditionsText, effectText, requestEntries } from "./spec.js";
 
 /** @import {Client, Period, Spec, ThresholdEvent} from "./api.js" */
 /** @import {Content} from "./dom.js" */
