@@ -80,6 +80,7 @@ fn policy(case: Case) -> Policy {
             burst: 0,
             calendar,
             soft: false,
+            block_ns: 0,
             unit: None,
         }],
         overrides: vec![],

@@ -90,8 +90,9 @@ pub use policy::calendar::{Bounds, Calendar, Period};
 pub use policy::conditions::{KeyValue, outranks};
 pub use policy::costs::Costs;
 pub use policy::long_value;
+pub use policy::path_template::{PATH_BYTES_MAX, PathTemplate, TemplateError};
 pub use policy::quota_override::{LimitValues, Misfit, Overridden, OverrideId, QuotaOverride};
-pub use policy::request::{Descriptor, GivenLimit, Request};
+pub use policy::request::{Descriptor, GivenLimit, Request, WholePaths};
 pub use policy::staging::{SetId, StagedOutcome, StagingCommand};
 pub use policy::{
     Algorithm, Consistency, Enforcement, KeyMatch, Limit, OnExpiry, OnUnavailable, Overdraft, Override, Owner, Policy,

@@ -57,7 +57,10 @@ pub const INVOICES: u32 = 5;
 /// Bindings can count the usage of models, constant costs and digests of headers, and nodes read more responses correctly.
 pub const MODEL_USAGE: u32 = 5;
 
-/// The highest level that this release can apply. Level 6 has the rules and the snapshots of level 5.
+/// Lockouts, path templates, one counter for everybody, and checks that wait. Snapshots have version 6.
+pub const EVERYDAY: u32 = 6;
+
+/// The highest level that this release can apply.
 pub const LATEST: u32 = 6;
 
 /// The feature level of a cluster; 0 at the bootstrap. Each method says whether one rule is in force. Where an older rule
@@ -540,5 +543,26 @@ impl Level {
     #[inline]
     pub const fn frees_empty_responses(self) -> bool {
         self.0 >= MODEL_USAGE
+    }
+}
+
+/// Level 6.
+impl Level {
+    /// A limit can block a client, and a request can say that it waits and must start no block.
+    #[inline]
+    pub const fn has_lockouts(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
+    /// A sliding window that has nothing left reports when the next hit fits. Before, only its denials did.
+    #[inline]
+    pub const fn reports_next_hit(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
+    /// Snapshots have version 6.
+    #[inline]
+    pub const fn has_snapshot_version_6(self) -> bool {
+        self.0 >= EVERYDAY
     }
 }

@@ -7,6 +7,7 @@ mod expiring;
 mod hits;
 mod late;
 mod latest_keys;
+mod lockout;
 mod novelty;
 mod opening;
 mod outdated;
@@ -42,6 +43,7 @@ use crate::policy::plan::Plan;
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Enforcement, Limit, PolicyId};
 use crate::tables::accounts::{AccountClock, AccountRegister};
+use crate::tables::blocks;
 use crate::tables::counters::Counters;
 use crate::tables::override_table::{OverrideTable, PlanRef};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
@@ -162,7 +164,20 @@ impl<'a> DecisionContext<'a> {
         {
             return state;
         }
-        self.charge_hits((row, charge), (limit, at, id), may_repeat, writes)
+        let mut state = self.charge_hits((row, charge), (limit, at, id), may_repeat, writes);
+        if row.has_lockout {
+            self.apply_block(charged, &mut state);
+        }
+        self.at_level(state)
+    }
+
+    /// Answers are part of the replicated state, so an earlier level must not see what a later one adds.
+    #[inline(always)]
+    fn at_level(&self, mut state: LimitState) -> LimitState {
+        if !self.level.reports_next_hit() {
+            state.next_hit_seconds = 0;
+        }
+        state
     }
 
     /// Admits a request if its counters have room. `uncharged` are the shadow policies that would have denied it. They are not
@@ -296,7 +311,8 @@ impl<'a> DecisionContext<'a> {
             return state;
         }
         if limit.algorithm != Algorithm::Concurrency {
-            return self.hits_state(charge, limit, id, writes);
+            let state = self.at_level(self.hits_state(charge, limit, id, writes));
+            return self.blocked_ns(charge.policy, limit, id).map_or(state, |ns| blocks::blocked(state, ns, false));
         }
         self.slots_state(
             id,

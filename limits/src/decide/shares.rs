@@ -185,7 +185,14 @@ impl DecisionContext<'_> {
 
     fn share_left(&self, policy: PolicyId) -> u64 {
         let weight = self.counters.weights.of(policy);
-        self.share(weight).saturating_sub(weight.own + self.promised(policy))
+        self.share(weight).saturating_sub(weight.own + self.promised(policy) + self.room_for_blocks(policy))
+    }
+
+    /// A denial must start its block even in a full share, so each counter of a limit with `blockFor` reserves room for one.
+    fn room_for_blocks(&self, policy: PolicyId) -> u64 {
+        let Some(row) = self.table.row(policy).filter(|row| row.has_lockout) else { return 0 };
+        let blocking = row.labels.iter().filter(|(_, at)| row.policy.limits[*at].block_ns > 0);
+        blocking.map(|(label, _)| self.counters.weights.count(policy, *label)).sum()
     }
 
     /// The counters that a policy's clients may need again. A client keeps its place as long as one of its limits counts, so

@@ -195,6 +195,9 @@ pub enum ReservationCommand {
     /// A report with a key. It is not partial, and has no reservation and no owner. Needs
     /// [`INVOICES`](crate::base::level::INVOICES).
     Report(Box<Attempt>),
+    /// The attempt of a request with `wait`, also its last one. Its denial starts no block. Needs
+    /// [`EVERYDAY`](crate::base::level::EVERYDAY).
+    WaitingAttempt(Box<Attempt>),
 }
 
 impl From<ReservationCommand> for Command {

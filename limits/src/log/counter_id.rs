@@ -13,6 +13,11 @@ use crate::policy::Limit;
 pub struct CounterId(pub [u8; 16]);
 
 impl CounterId {
+    /// Where the block of this counter is stored.
+    pub(crate) fn of_block(self) -> Self {
+        Self(sip128::SipHasher13::new_with_key(&self.0).hash(b"block").as_bytes())
+    }
+
     /// The counter of the same client and limit for one of the limit's views; see `tables/views.rs`.
     pub(crate) fn of_view(self, view: &Limit) -> Self {
         let mut hasher = sip128::SipHasher13::new_with_key(&self.0);

@@ -55,7 +55,11 @@ impl crate::Command {
         let (Outcome::OtherCalendars(calendars), mut again) = (outcome, self.clone()) else { return None };
         let charges = match &mut again {
             Self::Decide { charges, .. } => &mut charges[..],
-            Self::Reservation(ReservationCommand::Attempt(it) | ReservationCommand::Report(it)) => &mut it.charges[..],
+            Self::Reservation(
+                ReservationCommand::Attempt(it)
+                | ReservationCommand::WaitingAttempt(it)
+                | ReservationCommand::Report(it),
+            ) => &mut it.charges[..],
             Self::Account(AccountCommand::Adjust(it) | AccountCommand::AdjustWithNote(it, _)) => {
                 std::slice::from_mut(&mut it.charge)
             }

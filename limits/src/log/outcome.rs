@@ -243,6 +243,16 @@ pub struct LimitState {
     /// Whether a report went to the open period of this account, because that of its time is final.
     pub is_late: bool,
     pub overflow: Option<OverflowRole>,
+    /// Until the client's block ends, rounded up; 0 without one.
+    pub blocked_seconds: u32,
+    /// Until one more hit fits into a sliding window that has nothing left but is neither exceeded nor blocked, rounded up.
+    /// Otherwise 0, as always below [`EVERYDAY`](crate::base::level::EVERYDAY).
+    pub next_hit_seconds: u32,
+}
+
+/// Rounds up.
+pub(crate) fn whole_seconds(ns: u64) -> u32 {
+    ns.div_ceil(1_000_000_000).try_into().unwrap_or(u32::MAX)
 }
 
 /// The part that a limit has in an [`Overflow`](crate::Overflow). Both are `exceeded`, or neither.
@@ -281,6 +291,7 @@ impl LimitState {
             reset_ns: self.reset_ns.max(other.reset_ns),
             retry_ns: self.retry_ns.max(other.retry_ns),
             exceeded: self.exceeded || other.exceeded,
+            next_hit_seconds: self.next_hit_seconds.max(other.next_hit_seconds),
             ..self
         }
     }
@@ -302,12 +313,32 @@ enum StoredVerdict {
     WithTotal(bool, u32, Total),
     /// Since [`INVOICES`](crate::base::level::INVOICES).
     LateOrOverflowing(bool, u32, Total, bool, Option<OverflowRole>),
+    /// Since [`EVERYDAY`](crate::base::level::EVERYDAY).
+    UsedUp {
+        exceeded: bool,
+        blocked_seconds: u32,
+        next_hit_seconds: u32,
+    },
 }
 
 impl From<LimitState> for StoredLimitState {
     fn from(state: LimitState) -> Self {
-        let LimitState { remaining, reset_ns, retry_ns, exceeded, end_minute, total, is_late, overflow } = state;
+        let LimitState {
+            remaining,
+            reset_ns,
+            retry_ns,
+            exceeded,
+            end_minute,
+            total,
+            is_late,
+            overflow,
+            blocked_seconds,
+            next_hit_seconds,
+        } = state;
         let verdict = match (exceeded, end_minute) {
+            _ if blocked_seconds > 0 || next_hit_seconds > 0 => {
+                StoredVerdict::UsedUp { exceeded, blocked_seconds, next_hit_seconds }
+            }
             _ if is_late || overflow.is_some() => {
                 StoredVerdict::LateOrOverflowing(exceeded, end_minute, total, is_late, overflow)
             }
@@ -328,7 +359,28 @@ impl From<StoredLimitState> for LimitState {
             StoredVerdict::OfCalendar(exceeded, end_minute) => (exceeded, end_minute, Total::Unknown),
             StoredVerdict::WithTotal(exceeded, end_minute, total) => (exceeded, end_minute, total),
             StoredVerdict::LateOrOverflowing(exceeded, end_minute, total, is_late, overflow) => {
-                return Self { remaining, reset_ns, retry_ns, exceeded, end_minute, total, is_late, overflow };
+                return Self {
+                    remaining,
+                    reset_ns,
+                    retry_ns,
+                    exceeded,
+                    end_minute,
+                    total,
+                    is_late,
+                    overflow,
+                    ..Self::default()
+                };
+            }
+            StoredVerdict::UsedUp { exceeded, blocked_seconds, next_hit_seconds } => {
+                return Self {
+                    remaining,
+                    reset_ns,
+                    retry_ns,
+                    exceeded,
+                    blocked_seconds,
+                    next_hit_seconds,
+                    ..Self::default()
+                };
             }
         };
         Self { remaining, reset_ns, retry_ns, exceeded, end_minute, total, ..Self::default() }

@@ -71,7 +71,7 @@ impl OutcomeEncoder {
         bytes.extend_from_slice(&[KIND_DECIDED, u8::from(*admitted)]);
         append_number(bytes, limits.len() as u64);
         for state in limits {
-            if state.end_minute != 0 || state.total != Total::Unknown {
+            if state.end_minute | state.blocked_seconds | state.next_hit_seconds != 0 || state.total != Total::Unknown {
                 codec::append_to(bytes, state);
                 continue;
             }

@@ -63,7 +63,11 @@ impl StateMachine {
         let mut ledger = self.ledger();
         Outcome::Reservation(match *command {
             ReservationCommand::Attempt(ref report) if ledger.is_report(report) => return ledger.report(node, report),
-            ReservationCommand::Attempt(ref attempt) => return ledger.attempt(node, attempt),
+            ReservationCommand::Attempt(ref attempt) => {
+                return ledger.attempt(node, attempt, attempt.reserve.is_some_and(|reserve| reserve.wait_ns > 0));
+            }
+            ReservationCommand::WaitingAttempt(_) if !ledger.state.level.has_lockouts() => ReservationOutcome::NotYet,
+            ReservationCommand::WaitingAttempt(ref attempt) => return ledger.attempt(node, attempt, true),
             ReservationCommand::Report(_) if !ledger.state.level.remembers_reports() => ReservationOutcome::NotYet,
             ReservationCommand::Report(ref report) => return ledger.report(node, report),
             ReservationCommand::Lease(ref lease) => return ledger.lease(lease),

@@ -4,13 +4,24 @@ use super::StateMachine;
 use crate::base::time::ClusterTime;
 use crate::log::command::Charge;
 use crate::log::outcome::{Decision, Total};
-use crate::policy::Overdraft;
+use crate::policy::{Overdraft, PolicyId};
+use crate::tables::blocks;
 
 impl StateMachine {
-    /// Whether this denial, which was [evaluated](Self::evaluate) at `now`, would change an account. It must then go through the log.
+    /// Whether this denial, which was [evaluated](Self::evaluate) at `now`, would start a block or change an account.
+    /// It must then go through the log.
     pub fn denial_writes(&self, now: ClusterTime, charges: &[Charge], decision: &Decision) -> bool {
         let context = self.state.decision_context(now.max(self.state.now));
-        !decision.admitted && self.has_counters() && !context.denied_accounts(charges, decision).is_empty()
+        !decision.admitted
+            && self.has_counters()
+            && (self.rules.starts_block(charges, decision) || !context.denied_accounts(charges, decision).is_empty())
+    }
+
+    /// For how long a policy keeps blocking a client. `values` are those of the `countBy` keys, as they are counted.
+    pub fn blocked_ns(&self, now: ClusterTime, policy: PolicyId, values: &[String]) -> Option<u64> {
+        let now = now.max(self.state.now);
+        let counters = self.rules.lockout_counters(policy, values)?;
+        counters.into_iter().filter_map(|id| blocks::left_ns(&self.state.counters, id, policy, now)).max()
     }
 
     /// For each limit of these charges, in the order of a decision: whether it would admit them if its open reservations were
@@ -40,7 +51,7 @@ impl StateMachine {
                     Overdraft::Allow => 1,
                     Overdraft::Deny => charge.amount(&limit, at).unsigned_abs().max(1),
                 };
-                fit.push(wanted <= left);
+                fit.push(wanted <= left && state.blocked_seconds == 0);
             }
         }
         fit

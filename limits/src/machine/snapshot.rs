@@ -8,7 +8,7 @@
 //! `HeaderAdditions`, and that of version 3 then with `ExactAdditions`. Version 4 adds the edits of limits and the ends of kept use
 //! to the header, a label of 1 byte to each counter, and counters with variants, which follow their counter like older bins.
 //! So do the extensions of accounts and adjustments, but with a length of u32. The header ends with the `AccountAdditions` and
-//! the bindings. Version 5 appends the `InvoiceAdditions` to the header.
+//! the bindings. Version 5 appends the `InvoiceAdditions` to the header. Version 6 adds blocks to the counters.
 //!
 //! Integers are little-endian. The same state always gives the same bytes. The hash covers the whole state, so there is
 //! no other checksum.
@@ -24,7 +24,7 @@ use crate::machine::StateMachine;
 use crate::state::ReplicatedState;
 
 /// The versions of a snapshot: the second with [`Level::has_snapshot_version_2`], and so on. All can be read.
-pub const VERSIONS: [u8; 5] = [1, 2, 3, 4, 5];
+pub const VERSIONS: [u8; 6] = [1, 2, 3, 4, 5, 6];
 
 /// One counter: id, three words, policy, algorithm. From version 4 on its label follows.
 const COUNTER_BYTES: usize = 16 + 3 * 8 + 4 + 1;
@@ -33,7 +33,7 @@ const HASH_BYTES: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    #[error("the snapshot has version {0}, but this release reads only versions 1 to 5; run the release that wrote it")]
+    #[error("the snapshot has version {0}, but this release reads only versions 1 to 6; run the release that wrote it")]
     Version(u8),
     /// Truncated, or not a snapshot at all.
     #[error("the snapshot is truncated after {0} bytes; fetch it from another member")]
@@ -50,6 +50,7 @@ fn version_of(state: &ReplicatedState) -> u8 {
         level.has_snapshot_version_3(),
         level.has_snapshot_version_4(),
         level.has_snapshot_version_5(),
+        level.has_snapshot_version_6(),
     ];
     VERSIONS[later.into_iter().map(usize::from).sum::<usize>()]
 }

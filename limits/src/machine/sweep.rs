@@ -15,7 +15,7 @@ use crate::tables::algorithm::calendar_window;
 use crate::tables::counters::{Counter, CounterKind};
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyRow;
-use crate::tables::variants;
+use crate::tables::{blocks, variants};
 
 /// Each batch checks this many counters for expiry, whatever it contains.
 const SWEEP_BATCH: u64 = 256;
@@ -80,6 +80,7 @@ impl StateMachine {
                     }
                     is_old && !stays_with_period
                 }
+                None if counter.kind() == CounterKind::Block => blocks::has_ended(counter.words(), *now),
                 // Without its book an account is a calendar window again.
                 None if counter.kind() == CounterKind::Account => {
                     !Account::surely_stays(counter.words(), &row.books, account_clock)

@@ -62,7 +62,7 @@ impl Model {
                 if let Some(state) = evaluation.charged {
                     self.counters.insert(*id, state);
                 }
-                limit_states.push(evaluation.limit_state);
+                limit_states.push(LimitState { next_hit_seconds: 0, ..evaluation.limit_state });
             }
         }
         let fits = limit_states.iter().all(|limit_state| !limit_state.exceeded);

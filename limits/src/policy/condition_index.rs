@@ -74,7 +74,7 @@ impl ByLength {
 /// Sets of conditions, each identified by a number.
 #[derive(Debug, Default)]
 pub(crate) struct ConditionIndex {
-    /// Sets that have no condition, or only negations.
+    /// Sets that have no condition, or only negations and templates.
     always: Vec<u32>,
     keys: Lookup<KeyIndex>,
 }
@@ -108,7 +108,7 @@ impl KeyIndex {
                     same_size.entry(network).or_default().push(number);
                 }
             }
-            ValueMatch::Any | ValueMatch::Not(_) => self.any.push(number),
+            ValueMatch::Any | ValueMatch::Not(_) | ValueMatch::Template(_) => self.any.push(number),
         }
     }
 
@@ -199,7 +199,8 @@ impl ConditionIndex {
 type IndexKey<'a> = (&'a str, &'a ValueMatch);
 
 fn index_keys<'a>(conditions: &'a [KeyMatch], present: &'a [String]) -> impl Iterator<Item = IndexKey<'a>> {
-    let positive = conditions.iter().filter(|condition| !matches!(condition.value, ValueMatch::Not(_)));
+    let positive =
+        conditions.iter().filter(|condition| !matches!(condition.value, ValueMatch::Not(_) | ValueMatch::Template(_)));
     let conditions = positive.map(|condition| (condition.key.as_str(), &condition.value));
     conditions.chain(present.iter().map(|key| (key.as_str(), &ValueMatch::Any)))
 }

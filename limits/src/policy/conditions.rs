@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::base::level::{LATEST, Level};
 use crate::base::short_text::same;
 use crate::policy::addresses::{ClientAddress, Network};
+use crate::policy::path_template::{PathMatch, PathTemplate};
 
 /// All but the first three need [`CLIENT_QUOTAS`](crate::base::level::CLIENT_QUOTAS).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,6 +25,8 @@ pub enum ValueMatch {
     Cidr(Vec<Network>),
     /// The other condition does not hold, or the key is absent. Never contains another `Not`.
     Not(#[serde(deserialize_with = "negated")] Box<ValueMatch>),
+    /// Never negated, and in no override: it matches generously, which would let requests escape a limit.
+    Template(PathTemplate),
 }
 
 /// Decodes no `Not`, so that no bytes can nest it until the stack overflows.
@@ -55,7 +58,7 @@ impl ValueMatch {
             },
             Self::Cidr(networks) => Self::Cidr(sorted(networks)),
             Self::Not(other) => Self::Not(Box::new(other.normalized())),
-            Self::Exact(_) | Self::Prefix(_) | Self::Any | Self::Suffix(_) => self.clone(),
+            Self::Exact(_) | Self::Prefix(_) | Self::Any | Self::Suffix(_) | Self::Template(_) => self.clone(),
         }
     }
 
@@ -69,6 +72,7 @@ impl ValueMatch {
             Self::Suffix(text) => value.ends_with(text),
             Self::Cidr(networks) => smallest_network(networks, value, level).is_some(),
             Self::Not(other) => !other.holds(Some(value), level),
+            Self::Template(template) => template.matching(value.as_bytes()) != PathMatch::Never,
         }
     }
 }
@@ -95,6 +99,10 @@ impl KeyMatch {
         self.value.holds(value, level)
     }
 
+    pub fn template(&self) -> Option<&PathTemplate> {
+        if let ValueMatch::Template(template) = &self.value { Some(template) } else { None }
+    }
+
     /// Whether it reads its value as an address.
     pub(crate) fn is_on_address(&self) -> bool {
         let positive = if let ValueMatch::Not(other) = &self.value { other } else { &self.value };
@@ -116,8 +124,11 @@ pub(crate) fn value_of<'a>(entries: &'a [(impl AsRef<str>, impl AsRef<str>)], ke
     entries.iter().find(|(name, _)| same(name.as_ref(), key)).map(|(_, value)| value.as_ref())
 }
 
+/// It leaves out templates, which need the whole path.
 pub(crate) fn all_hold(conditions: &[KeyMatch], entries: &[KeyValue], level: Level) -> bool {
-    conditions.iter().all(|condition| condition.holds_at(value_of(entries, &condition.key), level))
+    conditions
+        .iter()
+        .all(|condition| condition.template().is_some() || condition.holds_at(value_of(entries, &condition.key), level))
 }
 
 /// Decides between overrides: the greater one applies. Its fields are compared in order, and negations add to none.
@@ -165,7 +176,7 @@ impl Specificity {
             ValueMatch::Cidr(_) => self.bits += usize::from(bits),
             ValueMatch::Exact(_) | ValueMatch::In(_) => self.exact += 1,
             ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => self.bytes += text.len(),
-            ValueMatch::Any => {}
+            ValueMatch::Any | ValueMatch::Template(_) => {}
             ValueMatch::Not(_) => return,
         }
         self.conditions += 1;

@@ -10,6 +10,7 @@ pub mod costs;
 pub mod leases;
 pub mod long_value;
 pub mod model_usage;
+pub mod path_template;
 pub mod plan;
 pub mod quota_override;
 pub mod request;
@@ -25,9 +26,10 @@ use self::accounts::{AccountOptions, Overflow};
 use self::addresses::AddressKey;
 use self::calendar::Calendar;
 pub use self::conditions::{KeyMatch, ValueMatch};
+use self::path_template::PathTemplate;
 use self::stored::{StoredLimit, StoredOverride};
 use crate::base::codec;
-use crate::base::level::{ACCOUNTS, CLIENT_QUOTAS, INVOICES, ISOLATION, Level, RESERVATIONS};
+use crate::base::level::{ACCOUNTS, CLIENT_QUOTAS, EVERYDAY, INVOICES, ISOLATION, Level, RESERVATIONS};
 
 /// The name of a policy, an override, a binding or a route: a namespace and a name, both DNS labels or subdomains of at most 253 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -115,6 +117,8 @@ pub struct Limit {
     pub unit: Option<Arc<str>>,
     /// Whether it only counts, and denies nothing. Only if it [has periods](Self::has_periods). Needs [`ACCOUNTS`].
     pub soft: bool,
+    /// For how long a denial blocks the client; 0 for no lockout. No override changes it. Needs [`EVERYDAY`].
+    pub block_ns: u64,
 }
 
 impl Limit {
@@ -174,8 +178,21 @@ impl Policy {
             && self.enforcement == Enforcement::Enforce
     }
 
+    /// Whether one of its limits has `blockFor`.
+    pub fn has_lockout(&self) -> bool {
+        self.limits.iter().any(|limit| limit.block_ns > 0)
+    }
+
+    /// Its conditions that are path templates, each with its key.
+    pub fn templates(&self) -> impl Iterator<Item = (&str, &PathTemplate)> {
+        self.matches.iter().filter_map(|condition| Some((condition.key.as_str(), condition.template()?)))
+    }
+
     /// The lowest feature level of a cluster whose members can all read it.
     pub fn feature_level(&self) -> u32 {
+        if self.count_by.is_empty() || self.has_lockout() || self.templates().next().is_some() {
+            return EVERYDAY;
+        }
         if self.options.accounts.as_ref().is_some_and(AccountOptions::has_grace_or_overflow) {
             return INVOICES;
         }
@@ -335,7 +352,7 @@ pub struct Policy {
     /// Conditions, all of which must hold within one descriptor. Empty: every descriptor that has the `count_by` keys.
     pub matches: Vec<KeyMatch>,
     /// The keys by which it counts: each combination of their values has its own counter. A descriptor that lacks one
-    /// of them does not match.
+    /// of them does not match. Without keys, all requests share one counter; that needs [`EVERYDAY`].
     pub count_by: Vec<String>,
     /// At least one, with unique names.
     pub limits: Vec<Limit>,

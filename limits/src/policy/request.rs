@@ -1,5 +1,7 @@
 //! A request to the limiter: a domain, descriptors and hits (the model of Envoy's rate limit service).
 
+use std::sync::Arc;
+
 use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -7,6 +9,7 @@ use smallvec::SmallVec;
 use crate::base::date::SpentAt;
 use crate::policy::conditions::{KeyValue, value_of};
 use crate::policy::costs::Costs;
+use crate::policy::path_template::{PATH_BYTES_MAX, PathMatch, PathTemplate, without_query};
 use crate::policy::{Algorithm, Limit};
 
 /// An ordered list of key-value entries that describes one aspect of a request.
@@ -26,6 +29,29 @@ pub struct Descriptor {
     pub is_report: bool,
     /// Only for a report. Needs [`INVOICES`](crate::base::level::INVOICES).
     pub time: Option<SpentAt>,
+    pub whole_paths: WholePaths,
+}
+
+/// What templates read instead of those entries that a gateway's protocol has shortened or changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WholePaths(Option<Arc<Vec<WholePath>>>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct WholePath {
+    key: CompactString,
+    path: Box<[u8]>,
+}
+
+impl WholePaths {
+    /// Keeps the original value of the first entry with this key. Of a path that is too long, it keeps just enough to know that.
+    pub fn add(&mut self, key: &str, value: &[u8]) {
+        let path = without_query(&value[..value.len().min(PATH_BYTES_MAX + 1)]);
+        Arc::make_mut(self.0.get_or_insert_default()).push(WholePath { key: key.into(), path: path.into() });
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.0.iter().flat_map(|all| all.iter()).map(|it| (it.key.as_str(), &*it.path))
+    }
 }
 
 /// A limit that the request itself sets. It replaces the number of hits in those matching limits that have the same
@@ -59,6 +85,16 @@ impl Descriptor {
     #[inline]
     pub fn value(&self, key: &str) -> Option<&str> {
         value_of(&self.entries, key)
+    }
+
+    /// The same value as templates read it.
+    pub(crate) fn path(&self, key: &str) -> Option<&[u8]> {
+        let value = self.value(key)?.as_bytes();
+        Some(self.whole_paths.iter().find(|(other, _)| *other == key).map_or(value, |(_, path)| path))
+    }
+
+    pub(crate) fn matching(&self, key: &str, template: &PathTemplate) -> PathMatch {
+        self.path(key).map_or(PathMatch::Never, |path| template.matching(path))
     }
 }
 

@@ -36,11 +36,16 @@ enum StoredAlgorithm {
         unit: Option<Arc<str>>,
         soft: bool,
     },
+    Blocking {
+        algorithm: Algorithm,
+        block_ns: u64,
+    },
 }
 
 impl From<Limit> for StoredLimit {
-    fn from(Limit { name, algorithm, limit, window_ns, burst, calendar, unit, soft }: Limit) -> Self {
+    fn from(Limit { name, algorithm, limit, window_ns, burst, calendar, unit, soft, block_ns }: Limit) -> Self {
         let algorithm = match algorithm {
+            _ if block_ns > 0 => StoredAlgorithm::Blocking { algorithm, block_ns },
             _ if unit.is_some() || soft => StoredAlgorithm::Extended { algorithm, calendar, unit, soft },
             Algorithm::Balance => StoredAlgorithm::Extended { algorithm, calendar, unit, soft },
             Algorithm::FixedWindow => StoredAlgorithm::FixedWindow,
@@ -57,7 +62,9 @@ impl TryFrom<StoredLimit> for Limit {
     type Error = &'static str;
 
     fn try_from(StoredLimit { name, algorithm, limit, window_ns, burst }: StoredLimit) -> Result<Self, Self::Error> {
+        let block_ns = if let StoredAlgorithm::Blocking { block_ns, .. } = algorithm { block_ns } else { 0 };
         let (algorithm, calendar, unit, soft) = match algorithm {
+            StoredAlgorithm::Blocking { algorithm, .. } => (algorithm, None, None, false),
             StoredAlgorithm::FixedWindow => (Algorithm::FixedWindow, None, None, false),
             StoredAlgorithm::SlidingWindow => (Algorithm::SlidingWindow, None, None, false),
             StoredAlgorithm::TokenBucket => (Algorithm::TokenBucket, None, None, false),
@@ -68,7 +75,7 @@ impl TryFrom<StoredLimit> for Limit {
         if calendar.is_some() != (algorithm == Algorithm::CalendarWindow) {
             return Err("a calendar window has no period, or another limit has one");
         }
-        Ok(Self { name, algorithm, limit, window_ns, burst, calendar, unit, soft })
+        Ok(Self { name, algorithm, limit, window_ns, burst, calendar, unit, soft, block_ns })
     }
 }
 

@@ -24,7 +24,7 @@ const OFTEN_TRIED_MAX: usize = 1024;
 const LABELS_BYTES_MAX: u64 = 4096;
 
 impl Ledger<'_> {
-    pub fn attempt(&mut self, node: u64, attempt: &Attempt) -> Outcome {
+    pub fn attempt(&mut self, node: u64, attempt: &Attempt, waits: bool) -> Outcome {
         let Attempt { revision, charges, partial, key, reserve, owner } = attempt;
         let now = self.state.now;
         // Before the revision is compared: the request may have been admitted by older policies.
@@ -53,7 +53,10 @@ impl Ledger<'_> {
         let uses_quota = self.writes.uses_quota();
         let reserved = reserve.map_or_else(Vec::new, |reserve| self.reserved_charges(&charges, reserve));
         self.charge(&charges, if let Outcome::Decided(decision) = &outcome { Ok(decision) } else { Err(&outcome) });
-        let Outcome::Decided(decision) = outcome else { return outcome };
+        let Outcome::Decided(mut decision) = outcome else { return outcome };
+        if !waits {
+            self.start_blocks(&charges, &mut decision, *partial);
+        }
         if !decision.admitted {
             write_denial(self.state, &charges, &decision, *partial);
         }

@@ -27,8 +27,11 @@ impl Ledger<'_> {
         let decided = context.decide_or_recall((revision, charges), (self.writes, self.recalled), decision);
         self.charge(charges, decided.as_ref().map(|()| &*decision).map_err(|other| &**other));
         self.announce_thresholds();
-        if !decision.admitted && decided.is_ok() {
-            write_denial(self.state, charges, decision, false);
+        if decision.limits.iter().any(|state| state.exceeded) && decided.is_ok() {
+            self.start_blocks(charges, decision, false);
+            if !decision.admitted {
+                write_denial(self.state, charges, decision, false);
+            }
         }
         decided
     }
@@ -59,7 +62,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// Resets the counters of a request, except for what reservations keep of them. Accounts are skipped; the outcome then has
+    /// Ends the blocks of a request and resets its counters, except for what reservations keep of them. Accounts are skipped; the outcome then has
     /// the state of all limits, and says which these are.
     pub fn reset(&mut self, revision: u64, charges: &[Charge]) -> Outcome {
         let table = Arc::clone(&self.state.table);
@@ -82,6 +85,7 @@ impl Ledger<'_> {
                     continue;
                 }
                 self.state.reservations.forget_leases(id);
+                self.state.counters.remove(id.of_block(), charge.policy);
                 self.reset_counter(id, charge, &limit);
                 for view in &*self.state.decision_context(self.state.now).views(row, &limit) {
                     self.reset_counter(id.of_view(view), charge, view);

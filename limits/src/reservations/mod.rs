@@ -6,6 +6,7 @@
 //! `reporting` is `attempt` for a report, whose `id` an account remembers for much longer.
 
 mod attempt;
+mod blocking;
 mod charging;
 mod leasing;
 mod legacy;

@@ -22,7 +22,9 @@ impl Ledger<'_> {
     }
 
     pub fn report(&mut self, node: u64, report: &Attempt) -> Outcome {
-        let Attempt { revision, charges, key: Some(key), .. } = report else { return self.attempt(node, report) };
+        let Attempt { revision, charges, key: Some(key), .. } = report else {
+            return self.attempt(node, report, false);
+        };
         if let Some(outcome) = self.repeat_report(*key, *revision, charges) {
             return outcome;
         }

@@ -10,21 +10,25 @@ use std::sync::Arc;
 use siphasher::sip128::{Hasher128, SipHasher13};
 use smallvec::SmallVec;
 
+use self::policy_index::PolicyIndex;
 use crate::base::date::{ClusterDate, Date};
 use crate::base::domain_memory::domain_of;
 use crate::base::level::{LATEST, Level};
 use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
-use crate::log::command::{Charge, RequestKey};
+use crate::log::command::{Charge, CounterId, RequestKey};
+use crate::log::outcome::Decision;
 use crate::log::overrides::{OverrideChange, OverrideOutcome};
 use crate::log::resolved::Resolved;
 use crate::log::spending::{ChargeTerms, Spending};
 use crate::policy::condition_index::ConditionIndex;
 use crate::policy::conditions::{KeyValue, Specificity, all_hold, value_of};
+use crate::policy::path_template::PathMatch;
 use crate::policy::quota_override::{Overridden, QuotaOverride};
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Limit, Override, Owner, Policy, PolicyId, PolicyName};
 use crate::tables::binding_table::BindingTable;
+use crate::tables::blocks;
 use crate::tables::identity::CounterIdentity;
 use crate::tables::keyspaces::Keyspace;
 use crate::tables::override_table::{Moment, OverrideTable};
@@ -46,6 +50,24 @@ pub struct Matched {
     pub is_leased: bool,
     /// Whether a calendar limit applies, so that it needs [`Rules::resolve_periods`].
     pub needs_date: bool,
+}
+
+impl Matched {
+    #[inline(always)]
+    fn push(&mut self, indexed: &IndexedPolicy, charge: Charge, number: usize, descriptor: &Descriptor) {
+        self.is_leased &= indexed.is_leased && charge.given.is_none() && !descriptor.is_report;
+        self.needs_date |= indexed.has_calendar && !charge.counters.is_empty();
+        self.charges.push(charge);
+        self.descriptors.push(number);
+    }
+
+    fn sort(&mut self) {
+        if !self.descriptors.iter().zip(&self.charges).is_sorted_by_key(|(number, charge)| (number, charge.policy)) {
+            let mut all: Vec<_> = self.descriptors.drain(..).zip(self.charges.drain(..)).collect();
+            all.sort_by_key(|(number, charge)| (*number, charge.policy));
+            (self.descriptors, self.charges) = all.into_iter().unzip();
+        }
+    }
 }
 
 /// The override that applies to a charge.
@@ -133,7 +155,8 @@ impl Rules {
     /// The policies that apply to a request, and the counters to charge.
     ///
     /// Each descriptor that a policy matches makes one charge, with the descriptor's own hits or else the request's.
-    /// Disabled policies are ignored. Fallback policies apply only when no other policy matches any descriptor.
+    /// Disabled policies are ignored. Fallback policies apply only when no other policy matches any descriptor,
+    /// or only by some readings of a path.
     pub fn match_request(&self, request: &Request) -> Matched {
         let mut matched = Matched::default();
         self.match_into(request, &mut matched);
@@ -145,8 +168,7 @@ impl Rules {
         if let Some(domain) = self.domains.get(request.domain.as_str()) {
             let all = 0..request.descriptors.len();
             domain.begin(matched);
-            domain.add(matched, &domain.regular, (request, all.clone()), self);
-            if matched.charges.is_empty() {
+            if !domain.add(matched, &domain.regular, (request, all.clone()), self) {
                 domain.add(matched, &domain.fallback, (request, all), self);
             }
             DomainIndex::finish(matched, request, self);
@@ -208,6 +230,22 @@ impl Rules {
             return Some((&row.policy, Cow::Borrowed(&row.policy.limits)));
         }
         Some((&row.policy, self.overrides.stated_limits(row, charge.resolved.overridden).unwrap_or_default()))
+    }
+
+    /// Whether a decision that was only read would start a block. The request must then go through the log.
+    pub fn starts_block(&self, charges: &[Charge], decision: &Decision) -> bool {
+        !blocks::started_by(decision, charges, &self.table, &self.overrides).is_empty()
+    }
+
+    /// The counters of a client that may have a block. `values` are those of the `countBy` keys, as they are counted.
+    pub(crate) fn lockout_counters(&self, id: PolicyId, values: &[String]) -> Option<Vec<CounterId>> {
+        let policy = self.policy(id)?;
+        let indexed = self.domains.get(&policy.domain)?.policies.iter().find(|it| it.id == id)?;
+        let client = Descriptor::of(policy.count_by.iter().zip(values).map(|(key, value)| (&**key, &**value)));
+        let (_, is_exempt) = indexed.resolve(&client.entries, self);
+        let values: Vec<_> = values.iter().map(Cow::from).collect();
+        let blocking = policy.limits.iter().zip(&indexed.identities).filter(|(limit, _)| limit.block_ns > 0);
+        (!is_exempt).then(|| blocking.map(|(_, identity)| identity.with(&values)).collect())
     }
 
     pub fn override_of(&self, charge: &Charge) -> Option<AppliedOverride<'_>> {
@@ -322,8 +360,10 @@ impl fmt::Debug for Rules {
 struct DomainIndex {
     revision: u64,
     policies: Vec<IndexedPolicy>,
-    regular: ConditionIndex,
-    fallback: ConditionIndex,
+    regular: PolicyIndex,
+    fallback: PolicyIndex,
+    /// The keys that the templates of its enforced policies read.
+    path_keys: BTreeSet<String>,
     /// The keys that its policies read as addresses.
     address_keys: BTreeSet<String>,
 }
@@ -347,48 +387,59 @@ impl DomainIndex {
         let policies: Vec<_> = enabled.map(|(id, row)| IndexedPolicy::new(secret, id, row)).collect();
         let index = |fallback: bool| {
             let numbered = (0..).zip(&policies).filter(|(_, indexed)| indexed.policy.options.fallback == fallback);
-            ConditionIndex::build(numbered.map(|(number, IndexedPolicy { policy, .. })| {
-                (number, policy.matches.as_slice(), policy.count_by.as_slice())
-            }))
+            PolicyIndex::build(numbered.map(|(number, indexed)| (number, &*indexed.policy)))
         };
         let address_keys = policies.iter().flat_map(|it| keys::address_keys(&it.policy)).cloned().collect();
-        Some(Self { revision, regular: index(false), fallback: index(true), address_keys, policies })
+        let enforced = policies.iter().filter(|it| it.policy.enforcement == Enforcement::Enforce);
+        let path_keys = enforced.flat_map(|it| it.policy.templates()).map(|(key, _)| key.to_owned()).collect();
+        Some(Self { revision, regular: index(false), fallback: index(true), path_keys, address_keys, policies })
     }
 
     fn begin(&self, matched: &mut Matched) {
         (matched.revision, matched.is_leased) = (self.revision, true);
     }
 
-    /// Adds the charges of some descriptors of a request.
+    /// Adds the charges of some descriptors of a request. Returns whether they displace the fallback policies.
     fn add(
         &self,
         matched: &mut Matched,
-        index: &ConditionIndex,
+        index: &PolicyIndex,
         (request, some): (&Request, Range<usize>),
         rules: &Rules,
-    ) {
-        let Matched { charges, descriptors, is_leased, needs_date, .. } = matched;
+    ) -> bool {
+        let mut displaces = false;
         for (number, descriptor) in (some.start..).zip(request.descriptors.get(some).unwrap_or_default()) {
-            let first = charges.len();
-            index.candidates(&descriptor.entries, |candidate| {
-                if let Some(indexed) = self.policies.get(candidate as usize)
-                    && let Some(charge) = indexed.charge(descriptor, request.hits, rules)
-                {
-                    *is_leased &= indexed.is_leased && charge.given.is_none() && !descriptor.is_report;
-                    *needs_date |= indexed.has_calendar && !charge.counters.is_empty();
-                    charges.push(charge);
-                    descriptors.push(number);
+            // Envoy sends such a descriptor for a rule that does not apply.
+            if descriptor.entries.is_empty() {
+                continue;
+            }
+            let first = matched.charges.len();
+            let mut add = |indexed: &IndexedPolicy, path: PathMatch| {
+                if let Some(charge) = indexed.charge(descriptor, request.hits, rules) {
+                    matched.push(indexed, charge, number, descriptor);
+                    displaces |= path == PathMatch::Always;
+                }
+            };
+            index.plain.candidates(&descriptor.entries, |candidate| {
+                if let Some(indexed) = self.policies.get(candidate as usize) {
+                    add(indexed, PathMatch::Always);
                 }
             });
-            if charges.len() > first + 1 {
-                charges[first..].sort_unstable_by_key(|charge| charge.policy);
+            if index.has_templates() {
+                index.by_templates(&self.policies, descriptor, add);
+            }
+            if matched.charges.len() > first + 1 {
+                matched.charges[first..].sort_unstable_by_key(|charge| charge.policy);
             }
         }
+        displaces
     }
 
     #[inline]
     fn finish(matched: &mut Matched, request: &Request, rules: &Rules) {
         if matched.charges.len() > 1 {
+            // Fallback policies may have been added after templates.
+            matched.sort();
             rules.share_accounts(matched, request);
         }
         let Matched { charges, is_leased, .. } = matched;
@@ -497,6 +548,7 @@ mod accounts;
 mod in_steps;
 mod keys;
 mod misses;
+mod policy_index;
 #[cfg(test)]
 mod tests;
 

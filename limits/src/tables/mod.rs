@@ -3,6 +3,7 @@
 pub mod accounts;
 pub mod algorithm;
 pub mod binding_table;
+pub mod blocks;
 pub mod counters;
 pub mod edits;
 pub mod identity;

@@ -39,6 +39,7 @@ pub(crate) struct PolicyRow {
     views: Vec<Vec<Limit>>,
     /// See [`views::splits_counters`].
     pub splits_counters: bool,
+    pub has_lockout: bool,
     pub key: PolicyKey,
     /// The number of its calendar limits.
     pub calendars: usize,
@@ -83,6 +84,7 @@ impl PolicyRow {
             revision,
             domain_revision,
             splits_counters: views::splits_counters(&policy),
+            has_lockout: policy.has_lockout(),
             key: PolicyKey::of(&policy.name.namespace, &policy.name.name),
             calendars: policy.limits.iter().filter(|limit| limit.calendar.is_some()).count(),
             edits: Edits::default(),

@@ -9,6 +9,8 @@ pub mod history;
 mod isolation;
 mod kept_use;
 mod known_pitfalls;
+mod lockouts;
+mod paths;
 mod shares;
 mod variants;
 
@@ -41,7 +43,17 @@ pub fn settings() -> Settings {
 }
 
 pub fn limit(name: &str, algorithm: Algorithm, limit: u64, window_ns: u64) -> Limit {
-    Limit { name: name.to_owned(), algorithm, limit, window_ns, burst: limit, calendar: None, soft: false, unit: None }
+    Limit {
+        name: name.to_owned(),
+        algorithm,
+        limit,
+        window_ns,
+        burst: limit,
+        calendar: None,
+        soft: false,
+        unit: None,
+        block_ns: 0,
+    }
 }
 
 /// Ten hits a minute for each `client_id`.

@@ -137,7 +137,7 @@ fn decisions() -> impl Strategy<Value = Decision> {
     let limit = (any::<[u64; 3]>(), 0..64, any::<bool>(), 0..2_u32, total).prop_map(
         |(numbers, bits, exceeded, end_minute, total)| {
             let [remaining, reset_ns, retry_ns] = numbers.map(|number| number >> bits);
-            LimitState { remaining, reset_ns, retry_ns, exceeded, end_minute, total, is_late: false, overflow: None }
+            LimitState { remaining, reset_ns, retry_ns, exceeded, end_minute, total, ..LimitState::default() }
         },
     );
     (any::<bool>(), prop::collection::vec(limit, 0..4))

@@ -31,7 +31,7 @@ pub(super) fn encode_counter(counter: &Counter, value: &CounterValue, version: u
 /// The size of the length of the extension that follows a counter; 0 if none does.
 pub(super) fn length_bytes(kind: CounterKind) -> usize {
     match kind {
-        CounterKind::Words(_) | CounterKind::Key => 0,
+        CounterKind::Words(_) | CounterKind::Key | CounterKind::Block => 0,
         CounterKind::Bins | CounterKind::Variants => 2,
         CounterKind::Account | CounterKind::Adjustment => 4,
     }
@@ -58,6 +58,7 @@ pub(super) fn decode_counter(bytes: &[u8], version: u8) -> Result<Counter, Snaps
         Counter::VARIANTS_CODE if version > VERSIONS[2] => CounterKind::Variants,
         Counter::ACCOUNT_CODE if version > VERSIONS[2] => CounterKind::Account,
         Counter::ADJUSTMENT_CODE if version > VERSIONS[2] => CounterKind::Adjustment,
+        Counter::BLOCK_CODE if version > VERSIONS[4] => CounterKind::Block,
         _ => return Err(SnapshotError::Content("an unknown algorithm")),
     };
     let words = CounterWords([number(&bytes[16..24]), number(&bytes[24..32]), number(&bytes[32..40])]);

@@ -131,7 +131,7 @@ fn unknown_version_is_refused_with_advice() {
     assert_eq!(error, SnapshotError::Version(9));
     assert_eq!(
         error.to_string(),
-        "the snapshot has version 9, but this release reads only versions 1 to 5; run the release that wrote it"
+        "the snapshot has version 9, but this release reads only versions 1 to 6; run the release that wrote it"
     );
 }
 

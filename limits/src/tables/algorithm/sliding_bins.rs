@@ -29,6 +29,7 @@ use smallvec::SmallVec;
 
 use super::two_windows::Windows;
 use super::{CounterLayout, CounterValue, CounterWords, Evaluation};
+use crate::log::outcome::whole_seconds;
 use crate::policy::Limit;
 
 /// Maximum number of bins in a counter. One more would make 65 pairs of neighbours, and the pair with the fewest hits
@@ -214,7 +215,11 @@ pub fn evaluate(counter: Option<&CounterValue>, now: u64, limit: &Limit, hits: i
         bins.refund(size);
     }
     let charged = (hits > 0 || (hits < 0 && used > 0)).then(|| bins.to_value(now));
-    Evaluation::admitted(charged, limit.limit.saturating_sub(bins.used()), bins.reset_ns(now))
+    let mut admitted = Evaluation::admitted(charged, limit.limit.saturating_sub(bins.used()), bins.reset_ns(now));
+    if admitted.limit_state.remaining == 0 && limit.limit > 0 {
+        admitted.limit_state.next_hit_seconds = whole_seconds(bins.retry_ns(limit.limit - 1, now));
+    }
+    admitted
 }
 
 pub fn used(counter: Option<&CounterValue>, now: u64, limit: &Limit) -> u64 {

@@ -33,10 +33,12 @@ pub(crate) enum CounterKind {
     Account,
     /// As [`CounterLayout::Adjustment`].
     Adjustment,
+    /// As a [block](crate::tables::blocks).
+    Block,
 }
 
 /// What a counter's id does not reveal: a short hash of its limit, and whether it was charged under an override. It is 0 for
-/// keys, and for counters from below [`ISOLATION`](crate::base::level::ISOLATION).
+/// keys and blocks, and for counters from below [`ISOLATION`](crate::base::level::ISOLATION).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Label(pub u8);
 
@@ -74,6 +76,7 @@ impl Counter {
     pub const VARIANTS_CODE: u8 = 65;
     pub const ACCOUNT_CODE: u8 = 66;
     pub const ADJUSTMENT_CODE: u8 = 67;
+    pub const BLOCK_CODE: u8 = 68;
 
     pub fn new(id: CounterId, words: CounterWords, policy: PolicyId, kind: CounterKind, label: Label) -> Self {
         Self { id, words, policy, kind, label }
@@ -116,7 +119,11 @@ impl Counter {
         match self.kind {
             CounterKind::Words(algorithm) => Some(algorithm),
             CounterKind::Bins => Some(Algorithm::SlidingWindow),
-            CounterKind::Variants | CounterKind::Key | CounterKind::Account | CounterKind::Adjustment => None,
+            CounterKind::Variants
+            | CounterKind::Key
+            | CounterKind::Block
+            | CounterKind::Account
+            | CounterKind::Adjustment => None,
         }
     }
 
@@ -129,6 +136,7 @@ impl Counter {
             CounterKind::Key => Self::KEY_CODE,
             CounterKind::Account => Self::ACCOUNT_CODE,
             CounterKind::Adjustment => Self::ADJUSTMENT_CODE,
+            CounterKind::Block => Self::BLOCK_CODE,
         }
     }
 
@@ -139,7 +147,7 @@ impl Counter {
     /// Whether the shard keeps an extension for it.
     fn has_older(&self) -> bool {
         match self.kind {
-            CounterKind::Words(_) | CounterKind::Key => false,
+            CounterKind::Words(_) | CounterKind::Key | CounterKind::Block => false,
             CounterKind::Bins => self.words().0[2] > 0,
             CounterKind::Variants | CounterKind::Account | CounterKind::Adjustment => true,
         }
@@ -153,7 +161,7 @@ impl Counter {
             CounterKind::Variants => CounterLayout::Variants(older.unwrap_or_default()),
             CounterKind::Account => CounterLayout::Account(older.unwrap_or_default()),
             CounterKind::Adjustment => CounterLayout::Adjustment(older.unwrap_or_default()),
-            CounterKind::Words(_) | CounterKind::Key => CounterLayout::Words,
+            CounterKind::Words(_) | CounterKind::Key | CounterKind::Block => CounterLayout::Words,
         };
         CounterValue { words: self.words, layout }
     }

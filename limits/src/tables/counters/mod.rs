@@ -19,6 +19,7 @@ pub(crate) use self::counter_shard::{Counter, CounterKind, CounterShard, Label};
 use self::sorted_table::{Record, SortedTable, WARMED_MAX};
 pub(crate) use self::weights::PolicyWeight;
 use self::weights::Weights;
+use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
 use crate::tables::algorithm::{CounterLayout, CounterValue, CounterWords};
@@ -154,6 +155,12 @@ impl Counters {
         }
         let key = Counter::new(id, words, keyspace, CounterKind::Key, Label::default());
         self.insert(key, CounterValue { words, layout: CounterLayout::Words });
+    }
+
+    pub fn put_block(&mut self, id: CounterId, policy: PolicyId, end: ClusterTime) {
+        let words = CounterWords([end.0, 0, 0]);
+        let block = Counter::new(id, words, policy, CounterKind::Block, Label::default());
+        self.insert(block, CounterValue { words, layout: CounterLayout::Words });
     }
 
     fn insert(&mut self, counter: Counter, value: CounterValue) {

@@ -8,6 +8,7 @@ impl Rules {
     pub fn match_in_steps<'a>(&'a self, request: &'a Request) -> impl Iterator<Item = Option<Matched>> + Send + 'a {
         let (domain, count) = (self.domains.get(request.domain.as_str()), request.descriptors.len());
         let (mut matched, mut next, mut is_done) = (Matched::default(), 0, false);
+        let mut is_displaced = false;
         if let Some(domain) = domain {
             domain.begin(&mut matched);
         }
@@ -15,12 +16,12 @@ impl Rules {
             if is_done {
                 return None;
             }
-            // The descriptors are matched a second time, against the fallbacks, if they have matched nothing.
+            // The descriptors are matched a second time, against the fallbacks, unless those are displaced.
             let is_regular = next < count;
-            let is_open = is_regular || (next < 2 * count && (next > count || matched.charges.is_empty()));
+            let is_open = is_regular || (next < 2 * count && !is_displaced);
             if let Some(domain) = domain.filter(|_| is_open) {
                 let (index, at) = if is_regular { (&domain.regular, next) } else { (&domain.fallback, next - count) };
-                domain.add(&mut matched, index, (request, at..at + 1), self);
+                is_displaced |= domain.add(&mut matched, index, (request, at..at + 1), self) && is_regular;
                 next += 1;
                 return Some(None);
             }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Rules;
 use crate::base::level::Level;
 use crate::policy::conditions::value_of;
+use crate::policy::path_template::PathMatch;
 use crate::policy::quota_override::QuotaOverride;
 use crate::policy::request::{Descriptor, Request};
 use crate::policy::{Enforcement, KeyMatch, Policy, PolicyId};
@@ -56,7 +57,11 @@ impl<'a> Miss<'a> {
 fn first_miss<'a>(policy: &'a Policy, descriptor: &'a Descriptor, level: Level) -> Option<(usize, Miss<'a>)> {
     let conditions = policy.matches.iter().map(|condition| {
         let value = value_of(&descriptor.entries, &condition.key);
-        (!condition.holds_at(value, level)).then_some(Miss::Condition(condition, value))
+        let holds = match condition.template() {
+            Some(template) => descriptor.matching(&condition.key, template) != PathMatch::Never,
+            None => condition.holds_at(value, level),
+        };
+        (!holds).then_some(Miss::Condition(condition, value))
     });
     let keys =
         policy.count_by.iter().map(|key| value_of(&descriptor.entries, key).is_none().then_some(Miss::NoKey(key)));

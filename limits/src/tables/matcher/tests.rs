@@ -51,6 +51,7 @@ fn holds(condition: &ValueMatch, value: Option<&str>) -> bool {
         (ValueMatch::Prefix(text), Some(value)) => value.starts_with(text),
         (ValueMatch::Suffix(text), Some(value)) => value.ends_with(text),
         (ValueMatch::Cidr(networks), Some(value)) => bits(networks, value).is_some(),
+        (ValueMatch::Template(_), _) => unreachable!("testing/paths.rs has the templates"),
     }
 }
 
@@ -77,7 +78,7 @@ fn most_specific(rules: &Rules, policy: &Policy, descriptor: &Descriptor) -> (Ov
         ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => text.len() * 10_000 + 1,
         ValueMatch::Cidr(networks) => bits(networks, value(descriptor, &condition.key).unwrap()).unwrap() * 10 + 1,
         ValueMatch::Any => 1,
-        ValueMatch::Not(_) => 0,
+        ValueMatch::Not(_) | ValueMatch::Template(_) => 0,
     };
     // The sort is stable, so the first among equals stays first.
     holding.sort_by_key(|(matches, ..)| std::cmp::Reverse(matches.iter().map(rank).sum::<usize>()));
@@ -184,6 +185,7 @@ fn objects() -> impl Strategy<Value = Vec<QuotaOverride>> {
 fn requests() -> impl Strategy<Value = Request> {
     let entries = prop::collection::vec((key(), text()), 0..4);
     let descriptor = (entries, prop::option::of(-2..5i64)).prop_map(|(entries, hits)| Descriptor {
+        whole_paths: crate::WholePaths::default(),
         entries: entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
         hits,
         limit: None,

@@ -249,7 +249,7 @@ fn alternatives(KeyMatch { key, value }: &KeyMatch) -> Option<Vec<ValuePart<'_>>
         ValueMatch::Any => vec![text(ValueCut::Prefix(0), "")],
         ValueMatch::Suffix(suffix) => vec![text(ValueCut::Suffix(suffix.len()), suffix)],
         ValueMatch::Cidr(networks) => networks.iter().map(network).collect(),
-        ValueMatch::Not(_) => return None,
+        ValueMatch::Not(_) | ValueMatch::Template(_) => return None,
     })
 }
 

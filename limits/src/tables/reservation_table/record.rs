@@ -252,6 +252,7 @@ impl ReservedCharge {
             calendar: None,
             unit: self.cost().map(|(unit, _)| Arc::clone(unit)),
             soft: false,
+            block_ns: 0,
         }
     }
 

@@ -16,7 +16,7 @@ pub(crate) use self::refunds::Refund;
 pub(crate) use self::stored::{CounterSite, are_variants, has_expired, put, squeeze, weight};
 use super::algorithm::{self, CounterValue};
 use crate::base::time::ClusterTime;
-use crate::log::outcome::LimitState;
+use crate::log::outcome::{LimitState, whole_seconds};
 use crate::policy::Limit;
 
 /// Beyond this number, variants are [combined](Variants::bound).
@@ -127,7 +127,8 @@ impl Variants {
         let Some(state) = states.reduce(LimitState::tighter) else { return state_by(None) };
         let left_ns = self.end().0.saturating_sub(self.now.0);
         let retry_ns = if state.retry_ns == u64::MAX { u64::MAX } else { state.retry_ns.min(left_ns) };
-        LimitState { reset_ns: state.reset_ns.min(left_ns), retry_ns, ..state }
+        let next_hit_seconds = if state.exceeded { 0 } else { state.next_hit_seconds.min(whole_seconds(left_ns)) };
+        LimitState { reset_ns: state.reset_ns.min(left_ns), retry_ns, next_hit_seconds, ..state }
     }
 
     /// The variant of a request, as it is or as it starts.
