@@ -198,7 +198,9 @@ def start_prometheus(cleanup, folder, targets):
 
 
 def expect_panels(work, of_operator=False):
-    queries = [*panels(of_operator), *variables(of_operator), *selectors(of_operator)]
+    # tiles.py tests the age of backups, which needs a cluster that has some.
+    usual = [(name, expression) for name, expression in panels(of_operator) if "last backup" not in name]
+    queries = [*usual, *variables(of_operator), *selectors(of_operator)]
 
     def empty():
         work()
@@ -246,6 +248,11 @@ def test_nodes(cleanup, folder, program):
     # Without decisions some quantiles have no value, but their series must not be missing.
     if missing := [name for name, expression in panels(False) if not query(expression)]:
         sys.exit(f"panels without series while there is no majority: {missing}")
+    stop(nodes[0])
+    tiles = dict(panels(False))
+    wanted = {"overview.json: Clusters without a leader": "1", "overview.json: Nodes not ready": "3", "cluster.json: Nodes ready": "0"}
+    until("the tiles show that all nodes are down",
+          lambda: [name for name, value in wanted.items() if [it["value"][1] for it in query(tiles[name])] != [value]])
 
 
 def test_operator(cleanup, folder, address, command):
