@@ -6,10 +6,11 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate_limits::feature_level::LATEST;
-use quorate_limits::{Batch, StateMachine};
+use quorate_limits::feature_level::{EVERYDAY, LATEST};
+use quorate_limits::{Batch, Outcome, PartOutcome, StateMachine};
 
 use crate::History;
+use crate::tests::setting;
 
 const ENTRIES: usize = 3000;
 
@@ -44,6 +45,9 @@ fn record(seed: u64, level: u32, entries: usize) -> Vec<u8> {
     let (mut history, mut machine) = (History::new(seed, level), StateMachine::default());
     history.is_checked = false;
     while history.log.len() < entries {
+        if history.log.len() >= entries / 4 {
+            history.favour_lockouts();
+        }
         if history.log.len() >= entries / 2 {
             history.favour_accounts();
         }
@@ -60,21 +64,28 @@ fn record(seed: u64, level: u32, entries: usize) -> Vec<u8> {
     history.log.iter().take(entries).flat_map(record).collect()
 }
 
-/// Replays a log, with a restart from a snapshot now and then. Returns the number of entries.
-fn replay(mut log: &[u8]) -> Result<usize, String> {
-    let (mut machine, mut entries) = (StateMachine::default(), 0);
-    while let Some((length, rest)) = log.split_first_chunk() {
+/// Each batch of a log, with the hash of the state after it.
+fn records(mut log: &[u8]) -> impl Iterator<Item = (Batch, &[u8])> {
+    std::iter::from_fn(move || {
+        let (length, rest) = log.split_first_chunk()?;
         let (bytes, rest) = rest.split_at(u32::from_le_bytes(*length) as usize);
-        let batch = Batch::decode(bytes).unwrap();
+        log = &rest[8..];
+        Some((Batch::decode(bytes).unwrap(), &rest[..8]))
+    })
+}
+
+/// Replays a log, with a restart from a snapshot now and then. Returns the number of entries.
+fn replay(log: &[u8]) -> Result<usize, String> {
+    let (mut machine, mut entries) = (StateMachine::default(), 0);
+    for (batch, recorded) in records(log) {
         let outcomes = machine.apply(&batch);
         entries += 1;
         if entries % 7 == 0 {
             machine = StateMachine::decode(&machine.freeze().encode()).unwrap();
         }
-        if hash(&machine) != rest[..8] {
+        if hash(&machine) != recorded {
             return Err(format!("entry {entries} leads to another state: {batch:?} had the outcome {outcomes:?}"));
         }
-        log = &rest[8..];
     }
     Ok(entries)
 }
@@ -84,6 +95,26 @@ fn log_of_each_feature_level_leads_to_the_recorded_states() {
     for level in 1..=LATEST {
         assert_eq!(replay(&fs::read(path(level)).unwrap()), Ok(ENTRIES), "level {level}");
     }
+}
+
+#[test]
+fn log_of_level_6_has_blocks_waiting_attempts_templates_and_keyless_policies() {
+    let log = fs::read(path(EVERYDAY)).unwrap();
+    let mut machine = StateMachine::default();
+    let mut missing = vec!["WaitingAttempt", "Template", "count_by: []"];
+    let mut has_block = false;
+    for (batch, _) in records(&log) {
+        let text = format!("{batch:?}");
+        missing.retain(|word| !text.contains(word));
+        for part in machine.apply(&batch) {
+            if let PartOutcome::Applied(outcomes) = part
+                && let [Outcome::Decided(decision)] = &outcomes.to_vec()[..]
+            {
+                has_block |= decision.limits.iter().any(|state| state.blocked_seconds > 0);
+            }
+        }
+    }
+    assert_eq!((missing, has_block), (Vec::new(), true));
 }
 
 #[test]
@@ -98,5 +129,5 @@ fn log_of_a_released_level_is_unchanged_and_cannot_be_recorded() {
 #[test]
 #[ignore = "writes a file; run it after a deliberate change of the level that is not released yet"]
 fn record_the_log_of_the_latest_level() {
-    fs::write(path_to_record(LATEST).unwrap(), record(1, LATEST, ENTRIES)).unwrap();
+    fs::write(path_to_record(LATEST).unwrap(), record(setting("FIRST", 1), LATEST, ENTRIES)).unwrap();
 }

@@ -34,7 +34,7 @@ mod upgrade;
 
 pub use generator::Generator;
 pub use history::History;
-pub use model::{Model, Violation};
+pub use model::{Event, Model, Violation};
 
 const SECOND: u64 = 1_000_000_000;
 

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use quorate_limits::Batch;
 use quorate_limits::feature_level::{LATEST, RESERVATIONS};
 
-use crate::{History, Violation};
+use crate::{Event, History, Violation};
 
 /// Long enough for several changes of each policy. Reservations stay in the model's lists, so longer ones are slower.
 const HISTORY_STEPS: u64 = 200;
@@ -36,7 +36,9 @@ fn run(history: &mut History) -> Result<u64, Violation> {
 }
 
 /// Prints every seed with a violation, then the shortest history of each class, and the log of the shortest of all.
-fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
+/// Returns how often each event has occurred.
+fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) -> BTreeMap<Event, u64> {
+    let mut events = BTreeMap::new();
     let (mut seed, wanted, mut steps, mut count) = (setting("FIRST", 0), setting("STEPS", steps), 0, 0);
     let mut shortest = BTreeMap::<String, Finding>::new();
     while steps < wanted {
@@ -52,6 +54,9 @@ fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
                 }
             }
         }
+        for event in Event::ALL {
+            *events.entry(event).or_default() += history.model.count(event);
+        }
         seed += 1;
     }
     let mut text = String::new();
@@ -63,6 +68,7 @@ fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) {
     }
     assert!(count == 0, "{text}{count} violations");
     println!("figure: {steps} steps of {what} without a difference");
+    events
 }
 
 #[test]
@@ -78,6 +84,14 @@ fn random_histories_with_accounts_add_up_and_have_each_event_once() {
 #[test]
 fn random_histories_with_changing_plans_have_the_right_limits_and_events() {
     assert_allowed("the model of plans", 6_000, History::favour_plans);
+}
+
+#[test]
+fn random_histories_block_the_right_clients_and_match_the_right_paths() {
+    const STEPS: u64 = 16_000;
+    let events = assert_allowed("the model of lockouts", STEPS, History::favour_lockouts);
+    println!("figure: {events:?}");
+    assert!(setting("STEPS", STEPS) < STEPS || events.values().all(|count| *count > 0), "some never occur: {events:?}");
 }
 
 /// Feature level 2 has known defects, so it shows that the model and its generator find them.

@@ -38,6 +38,7 @@ impl Node {
             burst: 1000,
             calendar: None,
             soft: false,
+            block_ns: 0,
             unit: None,
         };
         let policy = Policy {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_limits::{AccountChange, AccountOptions, Algorithm, Consistency, Costs, Limit, Policy, Request, TOTAL_MAX};
 
 use super::credit::make_overflows_valid;
+use super::everyday::make_everyday_valid;
 use super::late::shorten_grace;
 use super::{CLIENTS, Generator, PLANS, ZONES};
 use crate::SECOND;
@@ -177,5 +178,6 @@ pub fn make_valid(mut policy: Policy) -> Policy {
     }
     make_overflows_valid(&mut policy);
     shorten_grace(&mut policy);
+    make_everyday_valid(&mut policy);
     policy
 }

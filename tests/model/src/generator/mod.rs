@@ -5,22 +5,26 @@
 
 mod accounts;
 mod credit;
+mod everyday;
 mod keys;
 mod late;
 mod tested_keys;
 
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, INVOICES, ISOLATION, RESERVATIONS};
+use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, EVERYDAY, INVOICES, ISOLATION, RESERVATIONS};
 use quorate_limits::{
     Acquire, AddressKey, Algorithm, Calendar, Consistency, Costs, Date, Descriptor, Enforcement, GivenLimit, KeyMatch,
     Limit, LimitValues, LockName, OnExpiry, OnUnavailable, Overdraft, Override, Period, Policy, PolicyName,
-    PolicyOptions, QuotaOverride, Request, ValueMatch, Wait,
+    PolicyOptions, QuotaOverride, Request, ValueMatch, Wait, WholePaths,
 };
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
 pub use self::accounts::{UNITS, make_valid, rename_first_limit};
+pub use self::everyday::{PATH_KEY, PLAIN_PATH};
+#[cfg(test)]
+pub use self::everyday::{make_everyday_valid, remove_everyday};
 use crate::SECOND;
 
 pub const LONGEST_WINDOW: u64 = 3600 * SECOND;
@@ -48,6 +52,8 @@ pub struct Generator {
     has_kept_use: bool,
     has_accounts: bool,
     has_invoices: bool,
+    has_lockouts: bool,
+    favours_lockouts: bool,
     favours_accounts: bool,
     varies_keys: bool,
 }
@@ -62,6 +68,8 @@ impl Generator {
             has_kept_use: feature_level >= ISOLATION,
             has_accounts: feature_level >= ACCOUNTS,
             has_invoices: feature_level >= INVOICES,
+            has_lockouts: feature_level >= EVERYDAY,
+            favours_lockouts: false,
             favours_accounts: false,
             varies_keys: false,
         }
@@ -120,6 +128,7 @@ impl Generator {
             },
         };
         self.may_add_overflow(&mut policy);
+        self.add_everyday(&mut policy);
         make_valid(policy)
     }
 
@@ -127,6 +136,7 @@ impl Generator {
     pub fn changed(&mut self, policy: &Policy) -> Policy {
         let (other, mut policy) = (self.policy(policy.name.clone()), policy.clone());
         match self.below(10) {
+            _ if self.changes_lockout(&mut policy) => {}
             _ if self.happens_with_accounts(if self.favours_accounts { 35 } else { 15 }) => {
                 self.change_accounting(&mut policy);
             }
@@ -163,15 +173,36 @@ impl Generator {
                 calendar,
                 soft,
                 unit,
+                block_ns: 0,
             };
         }
         if algorithm == Algorithm::Balance {
             let limit = if self.happens(20) { 0 } else { self.amount() };
-            return Limit { name, algorithm, limit, window_ns: 0, burst: limit, calendar: None, soft, unit };
+            return Limit {
+                name,
+                algorithm,
+                limit,
+                window_ns: 0,
+                burst: limit,
+                calendar: None,
+                soft,
+                unit,
+                block_ns: 0,
+            };
         }
         let limit = if algorithm == Algorithm::Concurrency { self.below(4) } else { self.amount() };
         let burst = if self.happens(70) { limit } else { self.amount().max(1) };
-        Limit { name, algorithm, limit, window_ns: self.one_of(&WINDOWS), burst, calendar: None, soft, unit }
+        Limit {
+            name,
+            algorithm,
+            limit,
+            window_ns: self.one_of(&WINDOWS),
+            burst,
+            calendar: None,
+            soft,
+            unit,
+            block_ns: 0,
+        }
     }
 
     fn calendar(&mut self, period: Period) -> Calendar {
@@ -267,6 +298,8 @@ impl Generator {
             ValueMatch::Exact(_) => 8,
             ValueMatch::Prefix(_) | ValueMatch::Any => 1,
             ValueMatch::In(_) | ValueMatch::Suffix(_) | ValueMatch::Cidr(_) | ValueMatch::Not(_) => newest,
+            // Only `add_everyday` draws them, because no override and no negation has one.
+            ValueMatch::Template(_) => 0,
         });
         KeyMatch { key: key.to_owned(), value }
     }
@@ -295,14 +328,17 @@ impl Generator {
         let descriptors = (0..count).map(|_| {
             let client = self.weighted(&CLIENTS, |client| if *client == CLIENTS[0] { 4 } else { 1 });
             let plan = self.weighted(&PLANS, |plan| if *plan == "none" { 3 } else { 1 });
+            let mut entries = self.keys(client, plan).entries;
+            entries.extend(self.path().map(|path| (PATH_KEY.into(), path.into())));
             Descriptor {
-                entries: self.keys(client, plan).entries,
+                entries,
                 hits: None,
                 limit,
                 costs: Costs::default(),
                 has_own_costs: false,
                 is_report: false,
                 time: None,
+                whole_paths: WholePaths::default(),
             }
         });
         Request { descriptors: descriptors.collect(), domain: self.domain.into(), hits }

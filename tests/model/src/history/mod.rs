@@ -1,6 +1,7 @@
 //! Sends random commands to a state machine, as the only node of a cluster would, and shows all outcomes to the model.
 
 mod accounts;
+mod lockouts;
 mod plans;
 mod stories;
 
@@ -17,7 +18,7 @@ use quorate_limits::{
 
 use self::stories::Story;
 use crate::adjusting::Adjusting;
-use crate::generator::{CLIENTS, Generator, PLANS};
+use crate::generator::{CLIENTS, Generator, PATH_KEY, PLAIN_PATH, PLANS};
 use crate::model::{Accounts, Checked, Model, Violation, ensure};
 
 const DOMAIN: &str = "default";
@@ -47,17 +48,19 @@ struct Memory {
     policies: Vec<Policy>,
 }
 
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct History {
     pub machine: StateMachine,
     /// Every batch so far.
     pub log: Vec<Batch>,
     /// Whether the model follows. It cannot continue after a violation, and stops where it would no longer be exact.
     pub is_checked: bool,
-    model: Model,
+    pub model: Model,
     accounts: Accounts,
     /// The percentage of commands that have to do with accounts.
     account_commands: u64,
     favours_plans: bool,
+    favours_lockouts: bool,
     has_stories: bool,
     story: Option<Story>,
     /// The last request that was matched against the present rules, for the model to check.
@@ -98,6 +101,7 @@ impl History {
             accounts: Accounts::default(),
             account_commands: 5,
             favours_plans: false,
+            favours_lockouts: false,
             has_stories: false,
             story: None,
             last_match: None,
@@ -130,6 +134,9 @@ impl History {
         } else if self.favours_plans && self.generator.happens(85) {
             let (name, command) = self.plan_command().unzip();
             (name.unwrap_or("a tick"), self.check_match().and_then(|()| self.apply(command)))
+        } else if self.favours_lockouts && self.generator.happens(30) {
+            let (name, command) = self.lockout_command();
+            (name, self.check_match().and_then(|()| self.apply(Some(command))))
         } else if self.machine.feature_level() >= KEYSPACES && !self.is_memory_short() && self.generator.happens(4) {
             ("operations on keys", self.use_keys())
         } else if self.generator.happens_with_accounts(self.account_commands) {
@@ -256,12 +263,8 @@ impl History {
             0..5 if self.is_memory_short() => ("a new maximum", Command::SetCountersMax(100_000)),
             0..5 => ("a policy change", Command::ChangePolicies(self.policy_change())),
             5..22 => ("a check", self.check()),
-            22 => {
-                let request = self.generator.request(0);
-                let Matched { revision, charges, .. } = self.matched(&request);
-                ("a reset", Command::Reset { revision, charges })
-            }
-            23..44 => ("an attempt", ReservationCommand::Attempt(Box::new(self.attempt(id))).into()),
+            22 => ("a reset", self.reset()),
+            23..44 => ("an attempt", self.any_attempt(id).into()),
             44..49 => ("a settlement with 0 hits", ReservationCommand::Settle { reservation, hits: 0 }.into()),
             49..56 => ("a settlement", ReservationCommand::Settle { reservation, hits }.into()),
             56..59 => (
@@ -468,7 +471,10 @@ impl History {
             // It frees nothing, so its grants were due before it, and its answer may count them.
             self.model.granted(&std::mem::take(&mut events))?;
         }
+        let blocks = self.model.blocks_started();
         self.model.apply(&command, outcome)?;
+        let is_missed = self.model.blocks_started() > blocks && matches!(foreseen, Some((_, false)));
+        ensure(!is_missed, "a node would deny by itself, and start no block", || format!("{command:?}"))?;
         self.model.end_entry(&events, &called)?;
         self.accounts.denial_is_said_to_write =
             foreseen.filter(|(denial, _)| denial == outcome).map(|(_, writes)| writes);
@@ -512,7 +518,7 @@ impl History {
         self.rules = [Arc::clone(&rules), Arc::clone(&self.rules[0])];
         self.reads.clear();
         for (client, plan) in CLIENTS.into_iter().flat_map(|client| PLANS.map(|plan| (client, plan))) {
-            let descriptors = vec![Descriptor::of([("client_id", client), ("plan", plan)])];
+            let descriptors = vec![Descriptor::of([("client_id", client), ("plan", plan), (PATH_KEY, PLAIN_PATH)])];
             let read =
                 rules.match_request(&Request { domain: DOMAIN.into(), descriptors: Vec::into(descriptors), hits: 0 });
             if !self.reads.contains(&read) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_limits::feature_level::EVERYDAY;
 use quorate_limits::{
     Algorithm, Bounds, Charge, ChargeTerms, Consistency, CounterId, Decision, Enforcement, Limit, LimitState,
     Overdraft, Overridden, Period, Policy, PolicyId, Total,
@@ -11,7 +12,8 @@ use super::books::{Book, credit_of, overflows};
 use super::counter::Counter;
 use super::slots::SlotRequest;
 use super::terms::{View, label, replaces};
-use super::{Checked, CounterKey, Model, Violation, ensure};
+use super::{Checked, CounterKey, Event, Model, Violation, ensure};
+use crate::SECOND;
 
 /// One limit of one charge.
 #[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
@@ -180,6 +182,10 @@ impl Model {
         self.check_current(charges)?;
         let lines = self.lines(charges);
         ensure(lines.len() == decision.limits.len(), "a limit is missing", || format!("{decision:?}"))?;
+        self.start_blocks(&lines, decision)?;
+        if decision.limits.iter().any(|state| state.next_hit_seconds > 0) {
+            self.note(Event::NextHit);
+        }
         let states = || lines.iter().zip(&decision.limits);
         let undated: BTreeSet<_> = charges.iter().filter(|it| self.awaits_date(it)).map(|it| it.policy).collect();
         for (at, (line, state)) in states().enumerate().filter(|(_, (line, _))| !undated.contains(&line.key.0)) {
@@ -329,6 +335,7 @@ impl Model {
             let is_right = is_skipped == line.has_accounts || self.was_account(line) || self.awaits_date(&line.charge);
             ensure(is_right, "a reset skips a wrong limit", || format!("{decision:?}"))?;
             if !is_skipped {
+                self.unblock(line);
                 self.forget_leases(line.key.1);
                 self.refund(line, &[line.view], u64::MAX)?;
             }
@@ -357,6 +364,9 @@ impl Model {
     /// Checks whether the last of these lines of a request is exceeded, and when it no longer is.
     fn check_verdict(&self, lines: &[Line], charges: &[Charge], state: &LimitState) -> Checked {
         let (line, needed) = (lines.last().unwrap(), self.needed(lines));
+        if self.is_locked_out(line) {
+            return self.check_lockout(line, needed, state);
+        }
         let fits = |used: u64| needed == 0 || used + needed <= line.view.capacity;
         let (least, most) = self.used(line, 0);
         if !state.exceeded {
@@ -383,12 +393,16 @@ impl Model {
             return Ok(());
         }
         self.check_total(line, state)?;
+        self.check_blocked_seconds(line, state)?;
+        self.check_next_hit(line, state)?;
         if self.is_left_to_accounts(line) {
             return Ok(());
         }
         let ((least, most), capacity) = (self.used(line, 0), line.view.capacity);
-        self.ensure_of(line, state.remaining <= capacity.saturating_sub(least), "has too much left", state)?;
-        self.ensure_of(line, state.remaining >= capacity.saturating_sub(most), "has too little left", state)?;
+        let blocked_ns = self.blocked_ns(line);
+        let left = |used: u64| if blocked_ns > 0 { 0 } else { capacity.saturating_sub(used) };
+        self.ensure_of(line, state.remaining <= left(least), "has too much left", state)?;
+        self.ensure_of(line, state.remaining >= left(most), "has too little left", state)?;
         if let Some((_, bounds)) = line.period {
             return self.ensure_of(
                 line,
@@ -397,12 +411,27 @@ impl Model {
                 state,
             );
         }
-        let is_early = capacity > 0 && self.used(line, state.reset_ns).0 > 0;
-        let is_late = state.reset_ns > 0 && self.used(line, state.reset_ns - 1).1 == 0;
+        let is_early = state.reset_ns < blocked_ns || (capacity > 0 && self.used(line, state.reset_ns).0 > 0);
+        let is_late = state.reset_ns > blocked_ns && self.used(line, state.reset_ns - 1).1 == 0;
         self.ensure_of(line, !is_early && !is_late, "reports a wrong reset", state)
     }
 
-    fn ensure_of(&self, line: &Line, holds: bool, what: &str, state: &LimitState) -> Checked {
+    /// A sliding window that is used up says when one more hit fits, as its next denial would.
+    fn check_next_hit(&self, line: &Line, state: &LimitState) -> Checked {
+        let is_used_up =
+            line.limit.algorithm == Algorithm::SlidingWindow && state.remaining == 0 && line.view.capacity > 0;
+        let span = u64::from(state.next_hit_seconds) * SECOND;
+        let is_right = if self.feature_level >= EVERYDAY && is_used_up && !state.exceeded && state.blocked_seconds == 0
+        {
+            let fits = |used: u64| used < line.view.capacity;
+            span > 0 && fits(self.used(line, span).0) && !fits(self.used(line, span - SECOND).1)
+        } else {
+            span == 0
+        };
+        self.ensure_of(line, is_right, "reports a wrong next hit", state)
+    }
+
+    pub(super) fn ensure_of(&self, line: &Line, holds: bool, what: &str, state: &LimitState) -> Checked {
         if holds {
             return Ok(());
         }

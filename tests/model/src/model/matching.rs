@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 
-use quorate_limits::{Charge, Descriptor, Matched, Overridden, Request};
+use quorate_limits::{Charge, Descriptor, Enforcement, KeyMatch, Matched, Overridden, Policy, Request};
 
+use super::paths::readings_match;
 use super::precedence::{Rank, bounded, keys_of};
-use super::{Checked, Model, ensure};
+use super::{Checked, Event, Model, ensure};
 
 /// A charge, with what it was made from.
 struct Source<'a> {
@@ -16,9 +17,22 @@ struct Source<'a> {
     rank: Option<Rank>,
 }
 
+/// Whether a policy matches a descriptor, by each reading of its path.
+fn matches(policy: &Policy, descriptor: &Descriptor) -> [bool; 2] {
+    let holds = |condition: &KeyMatch, reading: usize| match (condition.template(), descriptor.value(&condition.key)) {
+        (Some(template), path) => path.is_some_and(|path| readings_match(template.as_str(), path)[reading]),
+        (None, value) => condition.holds(value),
+    };
+    let applies = policy.enforcement != Enforcement::Disabled
+        && policy.count_by.iter().all(|key| descriptor.value(key).is_some());
+    [0, 1].map(|reading| applies && policy.matches.iter().all(|condition| holds(condition, reading)))
+}
+
 impl Model {
     /// Checks the charges of a request that was matched against the present rules.
-    pub fn check_match(&self, request: &Request, matched: &Matched) -> Checked {
+    pub fn check_match(&mut self, request: &Request, matched: &Matched) -> Checked {
+        self.check_policies(request, matched)?;
+        self.check_shared_counters(matched)?;
         let mut sources = Vec::new();
         for (position, (charge, at)) in matched.charges.iter().zip(&matched.descriptors).enumerate() {
             let descriptor = &request.descriptors[*at];
@@ -36,6 +50,50 @@ impl Model {
         }
         sources.retain(|source| !source.charge.counters.is_empty());
         sources.iter().try_for_each(|source| self.check_terms(source, &sources))
+    }
+
+    /// Checks which policies apply to each descriptor.
+    fn check_policies(&mut self, request: &Request, matched: &Matched) -> Checked {
+        let mut expected = Vec::new();
+        let mut displacing = Vec::new();
+        for (at, descriptor) in request.descriptors.iter().enumerate() {
+            for (id, policy) in self.policies.iter().filter(|(id, _)| !self.kept_until.contains_key(id)) {
+                let readings = matches(policy, descriptor);
+                expected.extend(readings.contains(&true).then_some((at, *id)));
+                displacing.extend((readings == [true; 2] && !policy.options.fallback).then_some(policy));
+            }
+        }
+        let has_template = |policy: &Policy| policy.templates().next().is_some();
+        let policies = || expected.iter().map(|(_, id)| &self.policies[id]);
+        let event = if !policies().any(|policy| has_template(policy) && !policy.options.fallback) {
+            None
+        } else if !policies().any(|policy| policy.options.fallback) || !displacing.iter().copied().all(has_template) {
+            Some(Event::TemplateMatch)
+        } else if displacing.is_empty() {
+            Some(Event::TemplateWithFallback)
+        } else {
+            Some(Event::TemplateDisplacesFallback)
+        };
+        expected.retain(|(_, id)| displacing.is_empty() || !self.policies[id].options.fallback);
+        if let Some(event) = event {
+            self.note(event);
+        }
+        let found: Vec<_> =
+            matched.descriptors.iter().copied().zip(matched.charges.iter().map(|it| it.policy)).collect();
+        ensure(found == expected, "other policies apply", || format!("{found:?}, not {expected:?} for {request:?}"))
+    }
+
+    /// Checks that a policy without keys has the same counters for all descriptors.
+    fn check_shared_counters(&mut self, matched: &Matched) -> Checked {
+        let counted = || matched.charges.iter().filter(|charge| !charge.counters.is_empty());
+        for charge in counted() {
+            if self.policies[&charge.policy].count_by.is_empty() {
+                self.note(Event::KeylessMatch);
+                let is_shared = counted().all(|it| (it.policy == charge.policy) == (it.counters == charge.counters));
+                ensure(is_shared, "a policy without keys has wrong counters", || format!("{matched:?}"))?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks what a charge has for its accounts: its keys, which descriptor leads, and whether it repeats the costs.

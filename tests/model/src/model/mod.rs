@@ -1,14 +1,17 @@
 //! The model's state, and how it follows the log.
 
 mod accounts;
+mod blocks;
 mod books;
 mod calendar;
 mod counter;
+mod coverage;
 mod decisions;
 mod keys;
 mod locks;
 mod matching;
 mod overrides;
+mod paths;
 mod precedence;
 mod reports;
 mod reservations;
@@ -25,6 +28,7 @@ pub use self::accounts::Accounts;
 use self::books::{Book, Life};
 use self::calendar::Window;
 use self::counter::Counter;
+pub use self::coverage::Event;
 use self::keys::Keys;
 use self::locks::Holder;
 use self::overrides::Object;
@@ -62,7 +66,7 @@ type CounterKey = (PolicyId, CounterId);
 #[derive(Default)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Model {
-    /// It decides only how a report is remembered that is sent as an attempt.
+    /// It decides only how a report is remembered that is sent as an attempt, and whether the next hit is reported.
     pub feature_level: u32,
     now: u64,
     /// Those in force, and the deleted ones in `kept_until`.
@@ -89,6 +93,8 @@ pub struct Model {
     /// For each leap, the new date and the date that was reached before it.
     leaps: Vec<(u64, u64)>,
     counters: BTreeMap<CounterKey, Counter>,
+    /// When the last block of each counter ends.
+    blocks: BTreeMap<CounterKey, u64>,
     /// The counters of calendar limits.
     windows: BTreeMap<CounterKey, Window>,
     /// The calendar and the end of the window that each reservation was charged to.
@@ -118,6 +124,9 @@ pub struct Model {
     paused_until: u64,
     /// Whether the present command asks only for what is left.
     is_partial: bool,
+    /// Whether its request has `wait`.
+    is_waiting: bool,
+    events: BTreeMap<Event, u64>,
 }
 
 impl Model {
@@ -185,6 +194,7 @@ impl Model {
         self.kept_until.remove(&id);
         self.policies.remove(&id);
         self.counters.retain(|(policy, _), _| *policy != id);
+        self.blocks.retain(|(policy, _), _| *policy != id);
         self.windows.retain(|(policy, _), _| *policy != id);
         self.accounts.retain(|(policy, _)| *policy != id);
         self.books.retain(|book, _| book.policy != id);
@@ -193,6 +203,7 @@ impl Model {
     /// Checks the outcome of a command that was matched against the current policies, and follows it.
     pub fn apply(&mut self, command: &Command, outcome: &Outcome) -> Checked {
         self.is_partial = false;
+        self.is_waiting = false;
         match (command, outcome) {
             (Command::Decide { charges, .. }, Outcome::Decided(decision)) => {
                 self.decided(charges, None, decision).map(drop)

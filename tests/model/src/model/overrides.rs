@@ -148,7 +148,10 @@ impl Model {
         }
         let mut later = self.lines(&charges);
         later.retain(|it| it.view.terms.algorithm != Algorithm::Concurrency);
-        if later.iter().any(|it| it.position == line.position && self.is_left_to_accounts(it)) {
+        if later
+            .iter()
+            .any(|it| it.position == line.position && (self.is_left_to_accounts(it) || self.is_locked_out(it)))
+        {
             return Some(Ok(()));
         }
         let fits = |line: &Line, needed: u64, used: u64| needed == 0 || used + needed <= line.view.capacity;

@@ -57,6 +57,7 @@ impl Candidate<'_> {
             match &condition.value {
                 ValueMatch::Not(_) => continue,
                 ValueMatch::Any => {}
+                ValueMatch::Template(_) => panic!("an override has a template"),
                 ValueMatch::Exact(_) | ValueMatch::In(_) => rank.exact += 1,
                 ValueMatch::Prefix(text) | ValueMatch::Suffix(text) => rank.bytes += text.len(),
                 ValueMatch::Cidr(networks) => {

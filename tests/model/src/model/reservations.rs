@@ -80,11 +80,21 @@ pub struct FirstAnswer {
 impl Model {
     pub(super) fn apply_to_reservations(&mut self, command: &ReservationCommand, outcome: &Outcome) -> Checked {
         let outcome = match (command, outcome) {
-            (ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt), Outcome::Recalled(_)) => {
+            (
+                ReservationCommand::Attempt(attempt)
+                | ReservationCommand::WaitingAttempt(attempt)
+                | ReservationCommand::Report(attempt),
+                Outcome::Recalled(_),
+            ) => {
                 return self.recalled(&attempt.charges);
             }
             (_, Outcome::Reservation(outcome)) => outcome,
-            (ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt), _) => {
+            (
+                ReservationCommand::Attempt(attempt)
+                | ReservationCommand::WaitingAttempt(attempt)
+                | ReservationCommand::Report(attempt),
+                _,
+            ) => {
                 return self.check_outdated(&attempt.charges, outcome);
             }
             (ReservationCommand::Lease(lease), _) => return self.check_outdated(&lease.charges, outcome),
@@ -95,6 +105,10 @@ impl Model {
                 return self.report(attempt, outcome);
             }
             ReservationCommand::Attempt(attempt) => return self.attempt(attempt, outcome),
+            ReservationCommand::WaitingAttempt(attempt) => {
+                self.is_waiting = true;
+                return self.attempt(attempt, outcome);
+            }
             ReservationCommand::Report(attempt) => return self.report(attempt, outcome),
             ReservationCommand::Lease(lease) => {
                 let ReservationOutcome::Leased(leased) = outcome else { return unexpected(command, outcome) };
@@ -160,6 +174,7 @@ impl Model {
         let ReservationOutcome::Attempted(answer) = outcome else { return unexpected(attempt, outcome) };
         let (asked, is_admitted) = (charges.first().map_or(0, |charge| charge.hits), answer.decision.admitted);
         self.is_partial = *partial && asked > 0;
+        self.is_waiting |= reserve.is_some_and(|reserve| reserve.wait_ns > 0);
         let is_granted = answer.hits == asked || (*partial && (1..asked).contains(&answer.hits));
         ensure(!is_admitted || is_granted, "a wrong number of hits is granted", || format!("{answer:?}"))?;
         if *partial && answer.hits < asked {
@@ -224,7 +239,7 @@ impl Model {
                 let is_lifted = matches!(state.total, Total::OfAccount { used, allowance, .. } if used > allowance);
                 state.exceeded || state.remaining + if is_lifted { 0 } else { left_of_partner(line) } < times
             } else {
-                self.used(line, 0).1 + more > line.view.capacity
+                self.is_locked_out(line) || self.used(line, 0).1 + more > line.view.capacity
             };
             line.is_enforced && !line.is_unchecked && lacks_room
         };

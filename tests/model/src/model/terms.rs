@@ -28,7 +28,8 @@ pub fn label(limit: &Limit) -> String {
 
 impl View {
     pub fn of(policy: &Policy, stated: &Limit, given: Option<GivenLimit>) -> Self {
-        let &Limit { name: _, algorithm, limit, window_ns: window, burst, calendar: _, unit: _, soft: _ } = stated;
+        let &Limit { name: _, algorithm, limit, window_ns: window, burst, calendar: _, unit: _, soft: _, block_ns: _ } =
+            stated;
         let lease = (window / 20).min(SECOND);
         let lease = if policy.options.consistency == Consistency::Leased && lease >= SECOND / 20 { lease } else { 0 };
         if algorithm == Algorithm::TokenBucket {

@@ -14,8 +14,10 @@ use super::answer::Answer;
 use super::cluster::Cluster;
 use super::step::{Line, Step};
 use crate::SECOND;
+use crate::generator::remove_everyday;
 
 pub fn restrict(policy: &mut Policy) {
+    remove_everyday(policy);
     let calendars: BTreeMap<_, _> = policy.limits.iter().map(|it| (it.name.clone(), it.calendar.clone())).collect();
     for limit in policy.limits.iter_mut().chain(policy.overrides.iter_mut().flat_map(|it| &mut it.limits)) {
         limit.calendar = calendars[&limit.name].clone().map(|calendar| quorate_limits::Calendar {
@@ -40,12 +42,12 @@ pub fn restrict_steps(lines: &mut Vec<Line>) {
     let (mut now, mut minutes, mut identities) = (0, BTreeMap::new(), BTreeMap::new());
     let mut names = BTreeSet::new();
     lines.retain_mut(|line| match &mut line.step {
-        Step::Reset(_) | Step::MoveDate(_) | Step::Adjust(_) | Step::Forget(..) => false,
+        Step::Reset(_) | Step::ResetPolicy(..) | Step::MoveDate(_) | Step::Adjust(_) | Step::Forget(..) => false,
         Step::Wait(span_ns) => {
             now += *span_ns;
             true
         }
-        Step::Check(request) => only_charges(request),
+        Step::Check(request) | Step::CheckWaiting(request) => only_charges(request),
         Step::Reserve { name, request, .. } => {
             // Its settlement may have costs.
             request.descriptors.truncate(1);

@@ -36,7 +36,7 @@ pub fn perform(cluster: &mut Cluster, step: &Step) -> Answer {
     // A repeated request must be the same.
     let (request, choice) = match &mut step {
         Step::Reserve { request, name, .. } | Step::Lease { request, name } => (request, *name),
-        Step::Check(request) | Step::Reset(request) => {
+        Step::Check(request) | Step::CheckWaiting(request) | Step::Reset(request) | Step::ResetPolicy(_, request) => {
             let choice = request.hits.unsigned_abs();
             (request, choice)
         }

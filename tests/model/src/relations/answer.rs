@@ -119,6 +119,12 @@ impl fmt::Display for Answer {
             if let Some(used) = state.total.used() {
                 write!(f, ", {used} used")?;
             }
+            if state.blocked_seconds > 0 {
+                write!(f, ", blocked for {} s", state.blocked_seconds)?;
+            }
+            if state.next_hit_seconds > 0 {
+                write!(f, ", next hit in {} s", state.next_hit_seconds)?;
+            }
             if state.retry_ns > 0 {
                 write!(f, ", retry in {}", Span(state.retry_ns))?;
             }

@@ -10,7 +10,7 @@ use super::step::{Line, Name, Step};
 use crate::Generator;
 use crate::adjusting::Adjusting;
 use crate::client_of;
-use crate::generator::CLIENTS;
+use crate::generator::{CLIENTS, PATH_KEY};
 
 /// No client of the generator has this plan.
 pub const OTHER_PLAN: &str = "pro";
@@ -61,6 +61,8 @@ impl Author {
         if author.generator.happens_with_accounts(40) {
             author.generator.favour_accounts();
             author.account_steps = 12;
+        } else if author.generator.happens_with_lockouts(30) {
+            author.generator.favour_lockouts();
         }
         let step = author.policy_edit();
         author.push(step, false);
@@ -95,6 +97,12 @@ impl Author {
         }
         let name = self.next_name();
         let mut ask = match self.generator.below(100) {
+            0..30 if self.generator.happens_with_lockouts(10) => {
+                return Step::CheckWaiting(self.request(who, with_hits));
+            }
+            30..34 if self.generator.happens_with_lockouts(40) => {
+                return Step::ResetPolicy(self.policy().name, self.request(who, |generator| generator.request(0)));
+            }
             0..30 => return Step::Check(self.request(who, Generator::check)),
             30..34 => return Step::Reset(self.request(who, |generator| generator.request(0))),
             34..36 => return Step::RenewOwner { owner: self.owner(who), ttl_ns: self.generator.ttl() },
@@ -164,7 +172,7 @@ impl Author {
             match (who, key.as_str()) {
                 (Who::Observed, "client_id") => *value = CLIENTS[0].into(),
                 (Who::Other, "client_id") => *value = CLIENTS[1].into(),
-                (Who::Other, _) if self.generator.happens(40) => *value = OTHER_PLAN.into(),
+                (Who::Other, key) if key != PATH_KEY && self.generator.happens(40) => *value = OTHER_PLAN.into(),
                 _ => {}
             }
         }

@@ -16,6 +16,7 @@ use super::answer::{Answer, period};
 use super::author::named;
 use super::step::{Name, Step};
 use crate::client_of;
+use crate::generator::{PATH_KEY, PLAIN_PATH, make_everyday_valid};
 
 pub const DOMAIN: &str = "default";
 /// Two minutes before a month ends in UTC, on a Sunday.
@@ -55,7 +56,7 @@ pub struct Cluster {
 pub fn request_of(client: &str, plan: &str, hits: i64) -> Request {
     Request {
         domain: DOMAIN.into(),
-        descriptors: [Descriptor::of([("client_id", client), ("plan", plan)])].into(),
+        descriptors: [Descriptor::of([("client_id", client), ("plan", plan), (PATH_KEY, PLAIN_PATH)])].into(),
         hits,
     }
 }
@@ -277,10 +278,18 @@ impl Cluster {
     fn serve(&mut self, step: &Step) -> Option<Answer> {
         let matched = match step {
             Step::Check(request)
+            | Step::CheckWaiting(request)
             | Step::Report(_, request)
             | Step::Reset(request)
             | Step::Reserve { request, .. }
             | Step::Lease { request, .. } => self.matched(request),
+            Step::ResetPolicy(name, request) => {
+                let rules = self.machine.rules();
+                let (id, ..) = rules.policies().find(|(.., policy)| policy.name == *name)?;
+                let mut matched = self.matched(request);
+                matched.charges.retain(|charge| charge.policy == id);
+                Some(matched).filter(|matched| !matched.charges.is_empty())?
+            }
             _ => Matched::default(),
         };
         self.last_id += 1;
@@ -290,7 +299,11 @@ impl Cluster {
         let outcome = command.with_other_calendars(&outcome).map_or(outcome, |again| self.send(vec![again]).remove(0));
         self.keep_proof(step, &outcome, id);
         let answer = self.answer(&matched.charges, outcome);
-        Some(if matches!(step, Step::Reset(_)) && answer.is_decision() { answer.of_reset() } else { answer })
+        Some(if matches!(step, Step::Reset(_) | Step::ResetPolicy(..)) && answer.is_decision() {
+            answer.of_reset()
+        } else {
+            answer
+        })
     }
 
     fn command(&self, step: &Step, matched: Matched, reservation: ReservationId) -> Option<Command> {
@@ -303,12 +316,16 @@ impl Cluster {
         };
         Some(match (step.clone(), name.and_then(|name| self.proofs.get(name)).cloned()) {
             (Step::Check(_), _) => Command::Decide { revision, charges },
+            (Step::CheckWaiting(_), _) => {
+                let attempt = Attempt { revision, charges, partial: false, key: None, reserve: None, owner: None };
+                ReservationCommand::WaitingAttempt(Box::new(attempt)).into()
+            }
             (Step::Report(name, _), _) => {
                 let key = Some(self.machine.rules().request_key("meter", DOMAIN, &name.to_string(), b""));
                 let report = Attempt { revision, charges, partial: false, key, reserve: None, owner: None };
                 ReservationCommand::Report(Box::new(report)).into()
             }
-            (Step::Reset(_), _) => Command::Reset { revision, charges },
+            (Step::Reset(_) | Step::ResetPolicy(..), _) => Command::Reset { revision, charges },
             (Step::Adjust(adjusting), _) => {
                 Command::Account(adjusting.command(&self.machine.rules(), ClusterTime(self.now))?)
             }
@@ -474,6 +491,7 @@ impl Cluster {
         };
         if let Some(mut policy) = self.policies().into_iter().find(|policy| policy.name == *name && fits(policy)) {
             policy.overrides.insert(0, inline.clone());
+            make_everyday_valid(&mut policy);
             self.put(vec![policy]);
         }
     }

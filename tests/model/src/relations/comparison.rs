@@ -114,7 +114,11 @@ pub fn other_statement(first: &Cluster, second: &Cluster) -> Option<String> {
 }
 
 fn is_counted(cluster: &Cluster, step: &Step, policy: &str) -> bool {
-    let (Step::Check(request) | Step::Reserve { request, .. } | Step::Lease { request, .. }) = step else {
+    let (Step::Check(request)
+    | Step::CheckWaiting(request)
+    | Step::Reserve { request, .. }
+    | Step::Lease { request, .. }) = step
+    else {
         // An adjustment needs room for its id.
         return !matches!(step, Step::Adjust(_));
     };
@@ -124,5 +128,6 @@ fn is_counted(cluster: &Cluster, step: &Step, policy: &str) -> bool {
     if limits.iter().any(|quota| matches!(quota.state.total, Total::OfAccount { .. })) {
         return cluster.has_account(&named(policy), request);
     }
-    limits.iter().any(Quota::is_in_use)
+    // A block outlives the hits, and hides whether they still count.
+    limits.iter().any(|quota| quota.is_in_use() && quota.state.blocked_seconds == 0)
 }

@@ -7,12 +7,12 @@ use quorate_limits::{
 };
 
 use super::author::{Author, OTHER_PLAN, Who, exact, named};
-use super::cluster::DOMAIN;
+use super::cluster::{DOMAIN, request_of};
 use super::recovery::{JOB, SLOTS};
 use super::step::{Line, Step};
 use super::{Relation, accounts, form};
 use crate::SECOND;
-use crate::generator::CLIENTS;
+use crate::generator::{CLIENTS, PLANS};
 
 /// About how long a history is. Later lines would mostly meet limits that are used up.
 pub const LINES: usize = 50;
@@ -160,6 +160,7 @@ fn recovery(author: &mut Author) {
         burst: limit,
         calendar: None,
         soft: false,
+        block_ns: 0,
         unit: None,
     };
     let policy = Policy {
@@ -183,6 +184,12 @@ fn recovery(author: &mut Author) {
         asks.clone()
     };
     go_on(author, 30);
+    // The few requests so far have hardly ever used up a limit.
+    if author.lines.iter().any(|line| matches!(&line.step, Step::Apply(policy) if policy.has_lockout())) {
+        for hits in [100, 100, 30, 30, 10, 10, 3, 3] {
+            author.push(Step::Check(request_of(CLIENTS[1], PLANS[0], hits)), false);
+        }
+    }
     author.push(Step::Backup, false);
     let old = go_on(author, 16);
     // Now and then twice from the same backup.

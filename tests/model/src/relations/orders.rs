@@ -23,8 +23,17 @@ fn price_list(generator: &mut Generator, period: Period, grace_seconds: u32) -> 
     let (limit, calendar) =
         (generator.one_of(&[0, 10, 30, 100]), Calendar { period, time_zone: "UTC".into(), starts_on: 1 });
     let (name, window_ns, algorithm) = ("plan".to_owned(), period.nominal_ns(), Algorithm::CalendarWindow);
-    let plan =
-        Limit { name, algorithm, limit, burst: limit, window_ns, calendar: Some(calendar), unit: None, soft: false };
+    let plan = Limit {
+        name,
+        algorithm,
+        limit,
+        burst: limit,
+        window_ns,
+        calendar: Some(calendar),
+        unit: None,
+        soft: false,
+        block_ns: 0,
+    };
     let (name, algorithm, limit) = ("packs".to_owned(), Algorithm::Balance, generator.one_of(&[0, 100, 5000]));
     let packs = Limit {
         name,
@@ -35,6 +44,7 @@ fn price_list(generator: &mut Generator, period: Period, grace_seconds: u32) -> 
         calendar: None,
         unit: None,
         soft: generator.happens(30),
+        block_ns: 0,
     };
     let overflows = vec![Overflow { allowance: 0, credit: 1 }];
     let accounts = Some(AccountOptions { overflows, grace_seconds, ..AccountOptions::default() });

@@ -24,9 +24,12 @@ pub enum Step {
     /// Changes `onUnavailable` of all policies, and changes it back.
     ToggleOnUnavailable,
     Check(Request),
+    /// One attempt of a check with `wait`.
+    CheckWaiting(Request),
     /// With this id. A second step with it is a repetition.
     Report(Name, Request),
     Reset(Request),
+    ResetPolicy(PolicyName, Request),
     /// With `has_id`, a second step with this name is a repetition.
     Reserve {
         name: Name,

@@ -73,6 +73,10 @@ fn sentence(step: &Step) -> String {
         Step::DeleteForAWhile => "all policies are deleted, until the next step that needs them".to_owned(),
         Step::ToggleOnUnavailable => "change onUnavailable, and change it back".to_owned(),
         Step::Check(request) => format!("check {}", Asking(request)),
+        Step::CheckWaiting(request) => format!("check {}, with wait", Asking(request)),
+        Step::ResetPolicy(name, request) => {
+            format!("{} in policy {}", sentence(&Step::Reset(request.clone())), name.name)
+        }
         Step::Report(name, request) => format!("report #{name}: {}", Asking(request)),
         Step::Reset(request) => format!("reset {}", Asking(request).to_string().replace("0 hits for ", "")),
         Step::Reserve { name, request, ttl_ns, owner, has_id, partial } => {
@@ -118,7 +122,7 @@ fn policy(policy: &Policy) -> String {
     let options = &policy.options;
     let unusual = [
         (!policy.matches.is_empty(), format!("if {}", conditions(&policy.matches))),
-        (policy.count_by != ["client_id"], format!("by {}", policy.count_by.join(" and "))),
+        (policy.count_by != ["client_id"], format!("by [{}]", policy.count_by.join(", "))),
         (!options.addresses.is_empty(), "by network".to_owned()),
         (policy.enforcement != Enforcement::Enforce, format!("{:?}", policy.enforcement)),
         (policy.on_unavailable == OnUnavailable::Allow, "fails open".to_owned()),
@@ -152,7 +156,12 @@ fn limits(limits: &[Limit]) -> String {
         None => format!("{name} = {algorithm:?} {limit} in {}", Span(*window_ns)),
     };
     let unit = |it: &Limit| it.unit.as_ref().map(|unit| format!(" of {unit}")).unwrap_or_default();
-    joined(limits.iter().map(|it| format!("{}{}{}", limit(it), unit(it), if it.soft { " soft" } else { "" })), ", ")
+    let block =
+        |it: &Limit| if it.block_ns > 0 { format!(" blocking for {}", Span(it.block_ns)) } else { String::new() };
+    joined(
+        limits.iter().map(|it| format!("{}{}{}{}", limit(it), unit(it), block(it), if it.soft { " soft" } else { "" })),
+        ", ",
+    )
 }
 
 fn object(object: &QuotaOverride) -> String {

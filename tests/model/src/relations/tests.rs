@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::catch_unwind;
 
+use quorate_limits::Policy;
 use quorate_limits::feature_level::{CLIENT_QUOTAS, LATEST};
 
 use super::Relation;
+use super::cluster::Cluster;
 use super::histories::LINES;
 use super::shrink::shrink;
 use super::step::{Line, Step};
@@ -15,6 +17,7 @@ use super::story::story;
 use crate::tests::setting;
 
 const RELATIONS: u64 = 10;
+const STEPS: u64 = 125_000;
 
 struct Finding {
     relation: Relation,
@@ -51,7 +54,7 @@ impl fmt::Display for Finding {
 }
 
 fn assert_holds(relation: Relation) {
-    let (first, steps) = (setting("FIRST", 0), setting("STEPS", 125_000).div_ceil(RELATIONS));
+    let (first, steps) = (setting("FIRST", 0), setting("STEPS", STEPS).div_ceil(RELATIONS));
     let level = setting("LEVEL", LATEST.into()).try_into().unwrap();
     let mut seeds = Vec::new();
     for seed in first..first + steps.div_ceil(LINES as u64) {
@@ -119,6 +122,25 @@ fn accounts_change_no_decision_without_refunds_and_adjustments() {
 #[test]
 fn counters_go_soon_after_their_use_has_ended() {
     assert_holds(Relation::Memory);
+}
+
+#[test]
+fn histories_of_each_relation_have_blocks_and_templates() {
+    use Relation::{Addresses, Date, Form, HarmlessEdits, Isolation, KeptUse, Memory, Recovery, Restart};
+    let has_block = |history: Vec<Line>| {
+        let mut cluster = Cluster::new(LATEST);
+        let steps = history.iter().map(|line| &line.step).take_while(|step| **step != Step::Backup);
+        steps.flat_map(|step| cluster.perform(step).limits).any(|quota| quota.state.blocked_seconds > 0)
+    };
+    for relation in [Isolation, Form, Addresses, HarmlessEdits, Restart, Recovery, Date, KeptUse, Memory] {
+        let histories = || (0..STEPS / RELATIONS / LINES as u64).map(|seed| relation.history(seed, LATEST));
+        let has_policy = |is_wanted: fn(&Policy) -> bool| {
+            histories().flatten().any(|line| matches!(&line.step, Step::Apply(it) if is_wanted(it)))
+        };
+        assert!(histories().any(has_block), "{relation:?} has no block");
+        assert!(has_policy(|it| it.templates().next().is_some()), "{relation:?} has no template");
+        assert!(has_policy(|it| it.count_by.is_empty()), "{relation:?} has no policy without keys");
+    }
 }
 
 type Recognize = fn(&Finding) -> bool;

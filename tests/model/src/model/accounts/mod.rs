@@ -220,15 +220,27 @@ impl Accounts {
                 self.reset(model, charges, outcome)
             }
             (
-                Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)),
+                Command::Reservation(
+                    ReservationCommand::Attempt(attempt)
+                    | ReservationCommand::WaitingAttempt(attempt)
+                    | ReservationCommand::Report(attempt),
+                ),
                 Outcome::CountersFull(policy),
             ) => self.refused(model, &attempt.charges, *policy),
             (
-                Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)),
+                Command::Reservation(
+                    ReservationCommand::Attempt(attempt)
+                    | ReservationCommand::WaitingAttempt(attempt)
+                    | ReservationCommand::Report(attempt),
+                ),
                 Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)),
             ) => self.repeated(model, &attempt.charges, decision),
             (
-                Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)),
+                Command::Reservation(
+                    ReservationCommand::Attempt(attempt)
+                    | ReservationCommand::WaitingAttempt(attempt)
+                    | ReservationCommand::Report(attempt),
+                ),
                 Outcome::Reservation(ReservationOutcome::Attempted(answer)),
             ) => self.attempted(model, attempt, answer),
             (

@@ -113,9 +113,11 @@ impl Accounts {
         let is_new = applied.0.with_other_calendars(applied.1).is_some_and(|again| again != *applied.0);
         let time = match applied.0 {
             Command::Decide { charges, .. } => charges.iter().find_map(Charge::time),
-            Command::Reservation(ReservationCommand::Attempt(it) | ReservationCommand::Report(it)) => {
-                it.charges.iter().find_map(Charge::time)
-            }
+            Command::Reservation(
+                ReservationCommand::Attempt(it)
+                | ReservationCommand::WaitingAttempt(it)
+                | ReservationCommand::Report(it),
+            ) => it.charges.iter().find_map(Charge::time),
             Command::Account(AccountCommand::Adjust(it) | AccountCommand::AdjustWithNote(it, _)) => it.charge.time(),
             _ => None,
         };

@@ -1,0 +1,54 @@
+//! Counts the situations that the model has checked. It proves nothing about one that never occurs.
+
+use super::Model;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Event {
+    Block,
+    ShadowBlock,
+    /// A block denies a client whose hits are gone.
+    BlockWithoutHits,
+    RefundOrReportDuringBlock,
+    ResetOfBlock,
+    /// A denial starts no block, because its request waits or could never fit.
+    SparedWaiter,
+    SparedOversize,
+    NextHit,
+    KeylessMatch,
+    TemplateMatch,
+    /// A template matches only one reading of a path, so the fallback applies too.
+    TemplateWithFallback,
+    TemplateDisplacesFallback,
+}
+
+impl Event {
+    pub const ALL: [Self; 12] = [
+        Self::Block,
+        Self::ShadowBlock,
+        Self::BlockWithoutHits,
+        Self::RefundOrReportDuringBlock,
+        Self::ResetOfBlock,
+        Self::SparedWaiter,
+        Self::SparedOversize,
+        Self::NextHit,
+        Self::KeylessMatch,
+        Self::TemplateMatch,
+        Self::TemplateWithFallback,
+        Self::TemplateDisplacesFallback,
+    ];
+}
+
+impl Model {
+    pub(super) fn note(&mut self, event: Event) {
+        *self.events.entry(event).or_default() += 1;
+    }
+
+    pub fn count(&self, event: Event) -> u64 {
+        self.events.get(&event).copied().unwrap_or(0)
+    }
+
+    /// How many blocks have started, also in shadow policies.
+    pub fn blocks_started(&self) -> u64 {
+        self.count(Event::Block) + self.count(Event::ShadowBlock)
+    }
+}
