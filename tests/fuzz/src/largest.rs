@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use quorate_limits::encoded::PART_BYTES_MAX;
 use quorate_limits::{
-    Algorithm, ClusterTime, Command, EncodedPart, KeyMatch, Override, Owner, Part, PartPacker, Policy, PolicyChange,
-    ValueMatch,
+    Algorithm, ClusterTime, Command, EncodedPart, KeyMatch, Override, Owner, PATH_BYTES_MAX, Part, PartPacker, Policy,
+    PolicyChange, ValueMatch,
 };
 use quorate_node_platform::ClusterId;
 use quorate_node_replica::peers::raft::Append;
@@ -22,6 +22,7 @@ pub fn inputs(parser: &str) -> Vec<Vec<u8>> {
         "costs" => vec![deep_response()],
         "model" => vec![long_call()],
         "resp" => vec![redis_transaction()],
+        "path" => vec![odd_path(PATH_BYTES_MAX), odd_path(PATH_BYTES_MAX + 1)],
         "policy" => vec![policy_text(0).into()],
         "policies" => {
             vec![format!(r#"{{"owner":"api","policies":[{}]}}"#, list(64, &policy_text)).into()]
@@ -35,6 +36,12 @@ pub fn inputs(parser: &str) -> Vec<Vec<u8>> {
 
 fn list(count: usize, item: &dyn Fn(usize) -> String) -> String {
     (0..count).map(item).collect::<Vec<_>>().join(",")
+}
+
+/// The longest template, and a path of this length with many segments and readings.
+fn odd_path(length: usize) -> Vec<u8> {
+    let path = br"/a;b//../%0A\c".iter().copied().cycle().take(length);
+    format!("{}/**\n", "/*".repeat(126)).bytes().chain(path).collect()
 }
 
 /// 1000 checks with the longest ids.

@@ -3,9 +3,10 @@
 #![allow(clippy::expect_used, clippy::missing_panics_doc, reason = "test code, which panics to fail a test")]
 #![allow(missing_docs, reason = "only the tests of this repository use this crate")]
 
-pub mod accounts;
+pub mod entry;
 pub mod largest;
 pub mod parsers;
+mod paths;
 pub mod sample;
 
 use peak_alloc::PeakAlloc;

@@ -21,6 +21,7 @@ use quorate_node_replica::peers::raft::{
 };
 use quorate_node_replica::peers::stale_disk::StaleDisk;
 use quorate_node_replica::peers::status::StatusAnswer;
+use quorate_node_replica::peers::traffic::TrafficAnswer;
 use quorate_node_replica::peers::usage::UsageAnswer;
 use quorate_node_replica::peers::{Envelope, Kind, decode, decode_answer, encode, encode_answer};
 use quorate_node_server::{check_bounds, ext_proc, http, resp, rls};
@@ -30,7 +31,7 @@ use serde::de::DeserializeOwned;
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);
 
-pub const ALL: [(&str, Parser); 20] = [
+pub const ALL: [(&str, Parser); 21] = [
     ("check", check),
     ("bucket", bucket),
     ("query", query),
@@ -40,6 +41,7 @@ pub const ALL: [(&str, Parser); 20] = [
     ("model", ext_proc::read_model_call),
     ("resp", resp::fuzz::parse_connection),
     ("headers", headers),
+    ("path", crate::paths::match_path),
     ("policy", policy),
     ("policies", policies),
     ("override", quota_override),
@@ -211,6 +213,7 @@ fn frame(bytes: &[u8]) {
             Kind::StaleDisk => both::<StaleDisk, ()>(&body),
             Kind::Clock => round::<Date>(&body),
             Kind::Evidence => round::<Evidence>(&body),
+            Kind::Traffic => round::<TrafficAnswer>(&body),
             Kind::Usage => both::<Option<PolicyName>, UsageAnswer>(&body),
         }
     }

@@ -17,6 +17,7 @@ pub fn policy(algorithm: Algorithm) -> Policy {
         burst: limit,
         calendar: None,
         soft: false,
+        block_ns: 0,
         unit: None,
     };
     Policy {

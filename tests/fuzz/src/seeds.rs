@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{env, fs};
 
-use quorate_fuzz::accounts::Entry;
+use quorate_fuzz::entry::Entry;
 use quorate_fuzz::sample::{RUN, SESSION, policy};
 use quorate_limits::feature_level::{CLIENT_QUOTAS, SLIDING_BINS};
 use quorate_limits::{
@@ -135,9 +135,10 @@ fn main() {
     let (entry, quotas) = client_quotas();
     corpora.write("batch", "client-quotas", &entry.encode());
     corpora.write("snapshot", "client-quotas", &quotas.freeze().encode());
-    let accounts = Entry::with_accounts();
-    corpora.write("batch", "accounts", &accounts.batch().encode());
-    corpora.write("snapshot", "accounts", &accounts.state.freeze().encode());
+    for (name, entry) in [("accounts", Entry::with_accounts()), ("block", Entry::with_block())] {
+        corpora.write("batch", name, &entry.batch().encode());
+        corpora.write("snapshot", name, &entry.state.freeze().encode());
+    }
     corpora.write("snapshot", "empty", &StateMachine::default().freeze().encode());
     // The fuzzed parser starts with an empty state, so the whole history in one entry is the largest state that it can
     // reach.

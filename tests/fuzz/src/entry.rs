@@ -1,8 +1,8 @@
-//! An initial input with everything that accounts store.
+//! Log entries that bootstrap a cluster and then use accounts or lockouts. The fuzzer would hardly find them by itself.
 
 use std::sync::Arc;
 
-use quorate_limits::feature_level::{ACCOUNTS, INVOICES};
+use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, INVOICES};
 use quorate_limits::{
     AccountChange, AccountCommand, AccountOptions, Adjust, Algorithm, Attempt, Batch, Calendar, ClusterTime, Command,
     Date, Descriptor, KeyMatch, Limit, Matched, Overflow, Override, Owner, Part, Period, Policy, PolicyChange, Request,
@@ -68,11 +68,7 @@ fn date(day: u64) -> Date {
 impl Entry {
     /// Accounts from feature level 4 meet plans, reports, a denial, a note, an overflow, a refund and a retirement.
     pub fn with_accounts() -> Self {
-        let mut entry = Self::default();
-        entry.add(Part::Bootstrap { settings: Settings { secret: [3; 16], counters_max: 1000 }, policies: vec![] });
-        entry.add(Part::OpenSession { node: 4, run: RUN, session: SESSION });
-        entry.add(Part::RaiseFeatureLevel(ACCOUNTS));
-        entry.set_day(0);
+        let mut entry = Self::at_level(ACCOUNTS);
         entry.put(price_list("monthly"));
         entry.check("free", 9);
         entry.add(Part::RaiseFeatureLevel(INVOICES));
@@ -93,6 +89,32 @@ impl Entry {
         entry.adjust("2", AccountChange::Refund(5));
         entry.put(price_list("renamed"));
         entry.set_day(44);
+        entry
+    }
+
+    /// A client uses up its limit, waits, and is then blocked.
+    pub fn with_block() -> Self {
+        let mut policy = policy(Algorithm::SlidingWindow);
+        policy.limits[0].block_ns = policy.limits[0].window_ns;
+        let mut entry = Self::with_policy(policy);
+        entry.check("free", 3);
+        entry.send(ReservationCommand::WaitingAttempt(Box::new(entry.attempt("free", 1, false))).into());
+        entry.check("free", 1);
+        entry
+    }
+
+    pub fn with_policy(policy: Policy) -> Self {
+        let mut entry = Self::at_level(EVERYDAY);
+        entry.put(policy);
+        entry
+    }
+
+    fn at_level(level: u32) -> Self {
+        let mut entry = Self::default();
+        entry.add(Part::Bootstrap { settings: Settings { secret: [3; 16], counters_max: 1000 }, policies: vec![] });
+        entry.add(Part::OpenSession { node: 4, run: RUN, session: SESSION });
+        entry.add(Part::RaiseFeatureLevel(level));
+        entry.set_day(0);
         entry
     }
 
