@@ -53,6 +53,7 @@ pub fn policy() -> Policy {
                 starts_on: 1,
             }),
             soft: at == TOKENS,
+            block_ns: 0,
             unit: (at > 0).then(|| name.into()),
         }
     };

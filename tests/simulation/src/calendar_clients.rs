@@ -46,6 +46,7 @@ impl CalendarPolicy {
             burst: limit,
             calendar,
             soft: false,
+            block_ns: 0,
             unit: None,
         };
         workload::policy_in(DOMAIN, name, limit, consistency)

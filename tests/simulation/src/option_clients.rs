@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_limits::{Date, LockCommand, OverrideChange, Owner, PolicyChange, Request, ReservationCommand};
 use quorate_model::Generator;
 use quorate_node_platform::Platform as _;
-use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, Reservation, Unavailable};
+use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, PolicySelector, Reservation, Unavailable};
 use quorate_node_replica::consensus::FEATURE_LEVEL;
 
 use super::clients::{LARGE_DEADLINE, any_running, send};
@@ -19,6 +19,9 @@ use super::{Sim, chance};
 pub async fn use_options(run: &Run) {
     let mut generator = Generator::new(Sim::random(), DOMAIN, FEATURE_LEVEL);
     generator.vary_keys();
+    if generator.happens(40) {
+        generator.favour_lockouts();
+    }
     // The model knows only the present feature level.
     for _ in 0..if run.is_upgraded() { 4 } else { 0 } {
         let Some(running) = any_running(run) else { return };
@@ -34,6 +37,17 @@ pub async fn use_options(run: &Run) {
                 };
                 call(run, &running, "change", limiter.change_policies(change, LARGE_DEADLINE)).await;
             }
+            2 if generator.happens(50) => {
+                let name = generator.policy_name();
+                let selector = PolicySelector { name: Some(&name), needs_lockout: generator.happens(30) };
+                call(
+                    run,
+                    &running,
+                    "reset a policy",
+                    limiter.reset_policy(&generator.request(0), selector, LARGE_DEADLINE),
+                )
+                .await;
+            }
             2 => drop(call(run, &running, "reset", limiter.reset(&generator.request(0), LARGE_DEADLINE)).await),
             3..9 => {
                 // Repeated, so that nodes take leases.
@@ -43,6 +57,17 @@ pub async fn use_options(run: &Run) {
                 }
             }
             9 => report(run, &mut generator).await,
+            10 | 11 => {
+                let hits = generator.hits().cast_signed();
+                let request = generator.request(hits);
+                let check = limiter.check_and_wait(
+                    &request,
+                    AttemptOptions::default(),
+                    chance::millis(1, 1000),
+                    LARGE_DEADLINE,
+                );
+                call(run, &running, "check and wait", check).await;
+            }
             20.. => {
                 let policy = rules.find(&generator.policy_name()).filter(|_| generator.happens(80));
                 let put = policy.map(|(.., policy)| generator.quota_override(policy, Date(run.world().date())));

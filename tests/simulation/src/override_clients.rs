@@ -39,8 +39,17 @@ fn policy(name: &str) -> Policy {
     let algorithm = if name == BUCKET { Algorithm::TokenBucket } else { Algorithm::FixedWindow };
     let window_ns = if name == LEASED { 60 * SECOND } else { 2 * SECOND };
     let (limit, burst) = (POLICY_LIMIT, POLICY_LIMIT);
-    let limit =
-        Limit { name: "main".to_owned(), algorithm, limit, window_ns, burst, calendar: None, soft: false, unit: None };
+    let limit = Limit {
+        name: "main".to_owned(),
+        algorithm,
+        limit,
+        window_ns,
+        burst,
+        calendar: None,
+        soft: false,
+        block_ns: 0,
+        unit: None,
+    };
     let consistency = if name == LEASED { Consistency::Leased } else { Consistency::Exact };
     workload::policy_in(domain_of(name), name, limit, consistency)
 }

@@ -12,7 +12,7 @@ use super::oracles::ledger::LogCounts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals([(&'static str, u64); EVENTS]);
 
-const EVENTS: usize = 76;
+const EVENTS: usize = 78;
 
 impl Default for Totals {
     fn default() -> Self {
@@ -67,6 +67,8 @@ impl Totals {
             ("recalled leases", log.recalled_leases),
             ("repeated requests", log.repeated_requests),
             ("commands with any options", log.modelled),
+            ("blocks", log.blocks),
+            ("attempts of waiting checks", log.waiting_checks),
             ("operations on keys", log.key_operations),
             ("rematches", log.rematches),
             ("requests for another period", log.other_dates),

@@ -84,6 +84,7 @@ impl Kind {
                 burst,
                 calendar: None,
                 soft: false,
+                block_ns: 0,
                 unit: None,
             }],
             overrides: Vec::new(),

@@ -55,6 +55,10 @@ impl ModelCheck {
         self.model.end_of_use(id)
     }
 
+    pub fn blocks_started(&self) -> u64 {
+        self.model.blocks_started()
+    }
+
     pub fn has_lease(&self, id: ReservationId) -> bool {
         self.reservations.contains(&id)
     }
@@ -64,9 +68,11 @@ impl ModelCheck {
         let is_own = |charges: &[Charge]| charges.first().is_none_or(|charge| self.policies.contains(&charge.policy));
         let (is_own, made) = match command {
             Command::Decide { charges, .. } | Command::Reset { charges, .. } => (is_own(charges), None),
-            Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)) => {
-                (is_own(&attempt.charges), attempt.reserve.map(|reserve| reserve.reservation))
-            }
+            Command::Reservation(
+                ReservationCommand::Attempt(attempt)
+                | ReservationCommand::WaitingAttempt(attempt)
+                | ReservationCommand::Report(attempt),
+            ) => (is_own(&attempt.charges), attempt.reserve.map(|reserve| reserve.reservation)),
             Command::Reservation(ReservationCommand::Lease(lease)) => (is_own(&lease.charges), Some(lease.reservation)),
             Command::Reservation(
                 ReservationCommand::Settle { reservation, .. }

@@ -265,6 +265,7 @@ mod tests {
             burst: 20,
             calendar: None,
             soft: false,
+            block_ns: 0,
             unit: None,
         }
     }

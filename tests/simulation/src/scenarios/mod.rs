@@ -12,6 +12,7 @@ pub mod dates;
 pub mod disks;
 pub mod keys;
 pub mod leases;
+pub mod lockouts;
 pub mod locks;
 pub mod openraft_issues;
 pub mod overrides;

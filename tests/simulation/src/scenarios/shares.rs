@@ -25,6 +25,7 @@ fn small() -> WorldConfig {
         burst: 10,
         calendar: None,
         soft: false,
+        block_ns: 0,
         unit: None,
     };
     let mut policy = policy_in(DOMAIN, "plan", limit("second", Algorithm::TokenBucket, SECOND), Consistency::Exact);

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "test code")]
 
 mod accounts;
+mod admission;
 mod credit;
 mod durations;
 mod elections;
@@ -359,4 +360,16 @@ fn member_of_level_4_delays_notes_and_accounts_go_on_after_its_upgrade() {
 #[test]
 fn combined_check_that_needs_a_lease_delays_no_other() {
     assert_passes(scenarios::leases::combined_check_needs_a_lease);
+}
+
+#[test]
+fn block_from_parallel_guesses_outlasts_crashes_and_ends_on_time() {
+    for report in (0..seeds()).map(|seed| scenarios::lockouts::guesses_through_crashes(seed, None)) {
+        assert!(report.violation.is_none(), "{report}");
+    }
+}
+
+#[test]
+fn member_of_level_5_delays_lockouts_templates_and_waiting_checks() {
+    assert_passes(scenarios::lockouts::older_member);
 }

@@ -1,7 +1,7 @@
 //! Passes each command to the oracle that checks it.
 
 use quorate_limits::binding::BindingOutcome;
-use quorate_limits::feature_level::{ACCOUNTS, BINDINGS, INVOICES};
+use quorate_limits::feature_level::{ACCOUNTS, BINDINGS, EVERYDAY, INVOICES};
 use quorate_limits::{
     AccountChange, AccountCommand, Charge, Command, LockOutcome, Outcome, PolicyChange, PolicyOutcome,
     ReservationCommand, StagingCommand,
@@ -20,6 +20,10 @@ impl Ledger {
         self.follow_dates_and_overrides(command, outcome);
         if let Some(checked) = self.model.apply(command, outcome) {
             self.counts.modelled += 1;
+            self.counts.blocks = self.model.blocks_started();
+            self.counts.waiting_checks += u64::from(
+                matches!(command, Command::Reservation(ReservationCommand::WaitingAttempt(it)) if it.reserve.is_none()),
+            );
             self.counts.key_operations += u64::from(matches!(command, Command::Key(_)));
             return checked;
         }
@@ -27,11 +31,14 @@ impl Ledger {
             // The witness checks what clients of accounts are answered. All other costs are settled in the model's domains.
             (Command::Account(_) | Command::Reservation(ReservationCommand::SettleCosts { .. }), _) => Ok(()),
             (Command::Decide { charges, .. }, _) if self.is_in(accounts::DOMAIN, charges) => Ok(()),
-            (Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::Report(attempt)), _)
-                if self.is_in(accounts::DOMAIN, &attempt.charges) =>
-            {
-                Ok(())
-            }
+            (
+                Command::Reservation(
+                    ReservationCommand::Attempt(attempt)
+                    | ReservationCommand::WaitingAttempt(attempt)
+                    | ReservationCommand::Report(attempt),
+                ),
+                _,
+            ) if self.is_in(accounts::DOMAIN, &attempt.charges) => Ok(()),
             // The witness checks by which limit these are decided.
             (Command::Decide { charges, .. }, Outcome::Decided(_) | Outcome::OverridesChanged { .. })
                 if self.is_in(IMPORT_DOMAIN, charges) =>
@@ -99,6 +106,8 @@ impl Ledger {
 fn level_of(command: &Command) -> u32 {
     match command {
         Command::ChangeBindings(_) | Command::Staging(StagingCommand::StageBindings { .. }) => BINDINGS,
+        Command::Reservation(ReservationCommand::WaitingAttempt(_)) => EVERYDAY,
+        Command::ChangePolicies(change) if change.feature_level() >= EVERYDAY => EVERYDAY,
         _ if needs_invoices(command) => INVOICES,
         _ if needs_accounts(command) => ACCOUNTS,
         _ => 0,

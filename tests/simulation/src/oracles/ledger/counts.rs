@@ -37,6 +37,8 @@ pub struct LogCounts {
     pub repeated_requests: u64,
     /// Commands that the reference model has checked.
     pub modelled: u64,
+    pub blocks: u64,
+    pub waiting_checks: u64,
     pub key_operations: u64,
     /// Offsets of the date, and entries that say that the clocks disagree.
     pub dates: u64,

@@ -29,7 +29,10 @@ pub(super) struct Reserved {
 impl Ledger {
     pub(super) fn reservation(&mut self, command: &ReservationCommand, outcome: &ReservationOutcome) -> CheckResult {
         match (command, outcome) {
-            (ReservationCommand::Attempt(attempt), ReservationOutcome::Attempted(attempted)) => {
+            (
+                ReservationCommand::Attempt(attempt) | ReservationCommand::WaitingAttempt(attempt),
+                ReservationOutcome::Attempted(attempted),
+            ) => {
                 let first = self.matched_limits(&attempt.charges)?.into_iter().next();
                 if let Some((limit, ..)) = first.filter(|(limit, ..)| limit.algorithm == Algorithm::Concurrency) {
                     self.counts.slots += u64::from(attempted.reservation.is_some());
@@ -63,7 +66,10 @@ impl Ledger {
                 }
                 Ok(())
             }
-            (ReservationCommand::Attempt(_), ReservationOutcome::Repeated(first)) => {
+            (
+                ReservationCommand::Attempt(_) | ReservationCommand::WaitingAttempt(_),
+                ReservationOutcome::Repeated(first),
+            ) => {
                 self.counts.repeated_requests += 1;
                 let made = first.attempted.reservation.map(|(id, _)| id);
                 ensure(made.is_some_and(|id| self.holds.contains_key(&id)), || {
@@ -89,7 +95,7 @@ impl Ledger {
             // whose reservation has ended, or a settlement is too late.
             (ReservationCommand::ReturnLease { .. }, ReservationOutcome::Unknown | ReservationOutcome::NotYet)
             | (ReservationCommand::Lease(_), ReservationOutcome::NotYet)
-            | (ReservationCommand::Attempt(_), ReservationOutcome::Ended)
+            | (ReservationCommand::Attempt(_) | ReservationCommand::WaitingAttempt(_), ReservationOutcome::Ended)
             | (ReservationCommand::Settle { .. }, ReservationOutcome::Unknown) => Ok(()),
             _ if self.slots.changed(command, outcome) => Ok(()),
             _ => Err(format!("unexpected outcome of {command:?}: {outcome:?}")),
