@@ -1,5 +1,6 @@
 //! Reads the state of a stopped node from its data directory.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use quorate_limits::StateMachine;
@@ -12,10 +13,17 @@ use super::Failure;
 
 /// Keeps a node from starting in this directory.
 pub(super) fn lock(dir: &Path) -> Result<Option<DirectoryLock>, Failure> {
-    lock_for_reading(dir).map_err(|error| match error {
+    lock_for_reading(dir).map_err(|error| not_locked(dir, error))
+}
+
+fn not_locked(dir: &Path, error: OpenError) -> Failure {
+    match error {
         OpenError::InUse(_) => Failure::Failed(format!("a node runs with {}; stop it first", dir.display())),
+        OpenError::Io { path, source, .. } if source.kind() == ErrorKind::PermissionDenied => {
+            Failure::Failed(format!("cannot read {}: {source}; run this command as the node's user", path.display()))
+        }
         error => Failure::of(error),
-    })
+    }
 }
 
 /// The state after the log entry with this index, or after the last one; and that entry.
@@ -36,4 +44,17 @@ pub(super) async fn replayed(dir: &Path, index: Option<u64>) -> Result<(Option<L
     }
     let applied = replay(&copy.log, &mut state, covered, index.unwrap_or(last.index));
     Ok((applied.map_err(|error| format!("{}: {error}", dir.display()))?, state))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_of_another_user_names_the_remedy() {
+        let error =
+            OpenError::Io { action: "open", path: "data/lock".into(), source: ErrorKind::PermissionDenied.into() };
+        let expected = "cannot read data/lock: permission denied; run this command as the node's user";
+        assert_eq!(not_locked(Path::new("data"), error), Failure::of(expected));
+    }
 }

@@ -113,6 +113,8 @@ async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Resu
     let progress = Progress::of(format!("restoring {file} into {server}"));
     let pause = args.lock_pause.map(|pause| format!("&lockPause={pause}")).unwrap_or_default();
     let (mut pieces, mut reader, mut unsent) = (file.read().await?, Reader::without_state(), BytesMut::new());
+    let with_hint =
+        |error: String| error + ". To restore a stopped node, give its empty data directory with --data-dir";
     let (mut offset, mut is_read) = (0, false);
     loop {
         let (wanted, timeout) =
@@ -128,11 +130,13 @@ async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Resu
         let (members, more) = (args.members, !is_read || !unsent.is_empty());
         let path = format!("/v1/restore?members={members}&offset={offset}&more={more}{pause}");
         offset += body.len() as u64;
-        let (status, answer) = server.call(Method::POST, &path, body, timeout).await?;
+        let (status, answer) = server.call(Method::POST, &path, body, timeout).await.map_err(with_hint)?;
         if status == StatusCode::NOT_FOUND {
-            return Err(format!("{server} takes no backups: it is not an admin port, or runs a release before 0.3"));
+            return Err(with_hint(format!(
+                "{server} takes no backups: it is not an admin port, or runs a release before 0.3"
+            )));
         }
-        let answer: RestoreAnswer = value(server, status, &answer)?;
+        let answer: RestoreAnswer = value(server, status, &answer).map_err(with_hint)?;
         progress.set(offset);
         match reader.header() {
             Some(header) if answer.cluster_id.is_some() => return Ok((header.clone(), answer)),
