@@ -168,7 +168,7 @@ fn retirement(before: &Policy, after: &Policy) -> Option<FieldError> {
 }
 
 /// The likely mistakes of a policy's inline overrides: the first override for each.
-pub fn inline_account_warnings(policy: &Policy) -> Vec<FieldError> {
+pub(crate) fn inline_account_warnings(policy: &Policy) -> Vec<FieldError> {
     let mut seen = BTreeSet::new();
     let all = policy.overrides.iter().enumerate().flat_map(|(at, inline)| {
         let exemption = exemption_mistake(policy, &inline.matches, inline.priority, inline.is_exempt());
@@ -180,7 +180,7 @@ pub fn inline_account_warnings(policy: &Policy) -> Vec<FieldError> {
 }
 
 /// The likely mistakes of an override of this policy.
-pub fn override_account_warnings(object: &QuotaOverride, policy: &Policy) -> Vec<FieldError> {
+pub(crate) fn override_account_warnings(object: &QuotaOverride, policy: &Policy) -> Vec<FieldError> {
     let limits = policy.options.accounts.as_ref().and_then(|_| object.limits_in(policy).ok()).unwrap_or_default();
     let exemption = exemption_mistake(policy, &object.matches, object.priority, object.is_exempt());
     let found = mistakes(policy, &object.matches, &limits).into_iter().chain(exemption);
@@ -254,7 +254,7 @@ fn may_vary(policy: &Policy, condition: &KeyMatch) -> bool {
 }
 
 /// In lower case: `clientIP`, `client_ip` and `x-client-ip` all have the word `ip`.
-fn words(key: &str) -> Vec<String> {
+pub(crate) fn words(key: &str) -> Vec<String> {
     let (mut spaced, mut follows_lower_case) = (String::new(), false);
     for sign in key.chars() {
         if sign.is_ascii_uppercase() && follows_lower_case {

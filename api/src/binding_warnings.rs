@@ -150,7 +150,7 @@ pub(crate) fn policy_warnings<'a>(
 }
 
 /// The policies of other namespaces are meant for other callers. So is one that asks for another constant or route, or for a key
-/// that it does not count by.
+/// that it neither counts by nor has a template for.
 fn policy_that_never_applies(binding: &Binding, in_domain: &[&Policy]) -> Option<FieldError> {
     let selects_others = |condition: &KeyMatch| {
         binding.keys.iter().filter(|key| key.key == condition.key).any(|key| match &key.source {
@@ -169,7 +169,9 @@ fn policy_that_never_applies(binding: &Binding, in_domain: &[&Policy]) -> Option
     in_domain.iter().filter(is_meant).find_map(|policy| {
         let is_mistake = |obstacle: &Obstacle<'_>| match obstacle {
             Obstacle::Disabled => false,
-            Obstacle::NoKey(key) => policy.count_by.iter().any(|counted| counted == key),
+            Obstacle::NoKey(key) => {
+                policy.count_by.iter().any(|counted| counted == key) || policy.templates().any(|(own, _)| own == *key)
+            }
             Obstacle::NoValue(_) => true,
         };
         let why = obstacle(binding, policy).filter(is_mistake)?.text();

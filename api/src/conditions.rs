@@ -1,4 +1,7 @@
 //! Compares conditions without a request. `true` is always certain; `false` may also mean that it is unknown.
+//!
+//! A template reads a gateway's path as it was sent, and other conditions read its normal form. So `/a/../b` fulfils both
+//! `template: /a/**` and `exact: /b`, and a template says nothing certain about another condition.
 
 use quorate_limits::{KeyMatch, ValueMatch};
 
@@ -73,6 +76,7 @@ impl<'a> ConditionValues<'a> {
             (_, ValueMatch::Any) => true,
             (ValueMatch::Prefix(own), ValueMatch::Prefix(other)) => own.starts_with(other),
             (ValueMatch::Suffix(own), ValueMatch::Suffix(other)) => own.ends_with(other),
+            (_, ValueMatch::Template(_)) => self.named == other.named,
             (ValueMatch::Cidr(own), ValueMatch::Cidr(other)) => {
                 own.iter().all(|own| other.iter().any(|it| it.covers(own)))
             }
@@ -90,6 +94,7 @@ impl<'a> ConditionValues<'a> {
             (ValueMatch::Cidr(own), ValueMatch::Cidr(other)) => {
                 !own.iter().any(|own| other.iter().any(|it| it.covers(own) || own.covers(it)))
             }
+            (ValueMatch::Template(_), _) | (_, ValueMatch::Template(_)) => false,
             _ => lacks(self, other).or_else(|| lacks(other, self)).unwrap_or(false),
         }
     }
@@ -117,12 +122,18 @@ mod tests {
             cidr(&["10.0.0.0/8", "fd00::/8"]),
             cidr(&["10.1.0.0/16"]),
             cidr(&["11.0.0.0/8"]),
+            ValueMatch::Exact(text("/A/b")),
+            ValueMatch::Prefix(text("/a")),
         ];
         let negated = named.clone().map(|value| ValueMatch::Not(Box::new(value)));
-        let all: Vec<_> = named.into_iter().chain(negated).map(|value| KeyMatch { key: text("k"), value }).collect();
+        let templates = ["/a/*", "/b/*", "/**"].map(|it| ValueMatch::Template(text(it).try_into().unwrap()));
+        let all: Vec<_> =
+            named.into_iter().chain(negated).chain(templates).map(|value| KeyMatch { key: text("k"), value }).collect();
         let texts =
             ["", "a", "b", "ab", "aa", "aba", "abb", "ba", "bab", "10.1.0.1", "10.1.0.2", "10.2.0.1", "11.0.0.1"];
-        let values: Vec<_> = texts.into_iter().map(Some).chain([Some("fd00::1"), None]).collect();
+        // The last one matches two templates that seem to exclude each other.
+        let paths = ["/a/b", "/A/b", "//a/b/", "/b/a", "/a/..%2Fb%2Fa"];
+        let values: Vec<_> = texts.into_iter().chain(paths).map(Some).chain([Some("fd00::1"), None]).collect();
         let (mut implied, mut excluded) = (0, 0);
         for (one, other) in all.iter().flat_map(|one| all.iter().map(move |other| (one, other))) {
             let mut holding = values.iter().copied().filter(|value| one.holds(*value));

@@ -23,7 +23,7 @@ const OBJECT_ERRORS_MAX: usize = 100;
 /// Reads the body of `PUT /v1/policies/{ns}/{name}`: one `QuotaPolicy`, as YAML or as JSON.
 ///
 /// # Errors
-/// Every error, with its field.
+/// The first field that cannot be read, or else every rule that the object breaks.
 pub fn parse_policy(body: &[u8], is_yaml: bool) -> Result<Policy, Vec<FieldError>> {
     policy_from_value(tree(body, is_yaml)?)
 }
@@ -31,7 +31,7 @@ pub fn parse_policy(body: &[u8], is_yaml: bool) -> Result<Policy, Vec<FieldError
 /// Reads the body of `PUT /v1/overrides/{ns}/{name}`: one `QuotaOverride`, as YAML or as JSON.
 ///
 /// # Errors
-/// Every error, with its field.
+/// The first field that cannot be read, or else every rule that the object breaks.
 pub fn parse_override(body: &[u8], is_yaml: bool) -> Result<QuotaOverride, Vec<FieldError>> {
     override_from_value(tree(body, is_yaml)?)
 }
@@ -39,7 +39,7 @@ pub fn parse_override(body: &[u8], is_yaml: bool) -> Result<QuotaOverride, Vec<F
 /// Reads the body of `PUT /v1/bindings/{ns}/{name}`: one `QuotaBinding`, as YAML or as JSON.
 ///
 /// # Errors
-/// Every error, with its field.
+/// The first field that cannot be read, or else every rule that the object breaks.
 pub fn parse_binding(body: &[u8], is_yaml: bool) -> Result<Binding, Vec<FieldError>> {
     binding_from_value(tree(body, is_yaml)?)
 }
@@ -192,7 +192,7 @@ fn without_empty_fields(document: &mut Value) {
     }
 }
 
-/// `kubectl` reads YAML 1.1, which has `yes`, `no` and `1_000`. It drops a flag that is `null`.
+/// `kubectl` reads YAML 1.1, which has `yes`, `no` and `1_000`. It drops a `null` in a field that has a default.
 fn as_yaml_1_1(value: &mut Value) {
     match value {
         Value::Sequence(items) => items.iter_mut().for_each(as_yaml_1_1),
@@ -200,6 +200,10 @@ fn as_yaml_1_1(value: &mut Value) {
             fields.retain(|key, value| {
                 !(value.is_null() && matches!(key.as_str(), Some("soft" | "priority" | "thresholds")))
             });
+            let limits = fields.get_mut("limits").and_then(Value::as_sequence_mut).into_iter().flatten();
+            for limit in limits.filter_map(Value::as_mapping_mut) {
+                limit.retain(|key, value| !(value.is_null() && matches!(key.as_str(), Some("name" | "algorithm"))));
+            }
             for (key, value) in fields {
                 match (key.as_str(), value.as_str()) {
                     (

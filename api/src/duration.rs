@@ -61,6 +61,23 @@ impl Duration {
         )
     }
 
+    /// A CEL rule for the API server: the duration in `text` is at least that in `other`. It passes if either mixes days or
+    /// weeks with other units.
+    pub(crate) fn at_least_rule(text: &str, other: &str) -> String {
+        let is_mixed = |text: &str| format!("{text}.matches('[dw].|[hms].*[dw]')");
+        let seconds = |text: &str| {
+            let long = LONG_UNITS.map(|(unit, millis)| {
+                format!("{text}.endsWith('{unit}') ? int({text}.replace('{unit}', '')) * {} : ", millis / 1_000)
+            });
+            format!("({}duration({text}).getSeconds())", long.concat())
+        };
+        let in_seconds =
+            format!("{} || {} || {} >= {}", is_mixed(text), is_mixed(other), seconds(text), seconds(other));
+        format!(
+            "{text}.matches('[dw]') || {other}.matches('[dw]') ? {in_seconds} : duration({text}) >= duration({other})"
+        )
+    }
+
     fn from_millis(millis: u64) -> Option<Self> {
         (millis <= MILLIS_MAX).then(|| Self { nanos: millis * NANOS_PER_MILLI })
     }

@@ -29,6 +29,7 @@ mod hex_id;
 mod hidden;
 pub mod http;
 pub mod locks;
+mod override_mistakes;
 pub mod overrides;
 mod owners;
 mod received_error;
@@ -47,6 +48,7 @@ pub use duration::Duration;
 pub use error::{FieldError, InvalidPolicy};
 pub use files::{FileError, PolicyFiles, ReadError, read_policies};
 pub use hidden::{Hidden, TWINS_MAX};
+pub use override_mistakes::{inline_mistakes, override_mistakes};
 pub use sets::{OverrideBatchBody, ParsedBatch, ParsedSet, SetBody, SetError, parse_override_batch, parse_policy_set};
 pub use spec::{
     BindingDocument, OverrideDocument, PolicyDocument, PolicyMetadata, QuotaBindingSpec, QuotaOverrideSpec,

@@ -6,8 +6,8 @@ use quorate_limits::{Misfit, Owner, Policy, StoredOverride};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::account_warnings::override_account_warnings;
 use crate::hidden::Hidden;
+use crate::override_mistakes::override_mistakes;
 use crate::owners::override_owner;
 use crate::spec::OverrideDocument;
 use crate::warnings::override_warnings;
@@ -46,8 +46,8 @@ impl OverrideView {
         };
         let document = OverrideDocument::from(definition);
         let warnings = override_warnings(&document.spec).into_iter().chain(hidden.map(Hidden::into_warning));
-        let about_accounts = policy.into_iter().flat_map(|policy| override_account_warnings(definition, policy));
-        let warnings = warnings.chain(about_accounts).map(|warning| warning.to_string()).collect();
+        let likely_mistakes = policy.into_iter().flat_map(|policy| override_mistakes(definition, policy));
+        let warnings = warnings.chain(likely_mistakes).map(|warning| warning.to_string()).collect();
         let status = OverrideStatus { state, message, warnings };
         Self { document, revision: stored.revision, owner: stored.owner, status }
     }

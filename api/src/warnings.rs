@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 
 use quorate_limits::{KeyMatch, Period};
 
+use self::paths::{alternative_paths, counted_segment, odd_template, path_pattern};
 use crate::conditions::exclude_each_other;
 use crate::convert::condition;
 use crate::duration::Duration;
 use crate::error::{FieldError, quoted};
-use crate::spec::{Match, OverrideSpec, QuotaOverrideSpec, QuotaPolicySpec};
+use crate::spec::{LimitSpec, Match, OverrideSpec, QuotaOverrideSpec, QuotaPolicySpec};
+
+mod paths;
 
 const TYPOGRAPHIC_QUOTES: [char; 8] = ['“', '”', '„', '‘', '’', '‚', '«', '»'];
 const INVISIBLE: [char; 6] = ['\u{a0}', '\u{200b}', '\u{200e}', '\u{200f}', '\u{2060}', '\u{feff}'];
@@ -26,8 +29,10 @@ pub fn warnings(spec: &QuotaPolicySpec) -> Vec<FieldError> {
         found.add(path, outranked.remove(&i));
     }
     for (i, key) in spec.count_by.iter().enumerate() {
-        found.add(format!("spec.countBy[{i}]"), odd_key(key));
+        let conditions = own.iter().map(|(_, parsed)| parsed);
+        found.add(format!("spec.countBy[{i}]"), odd_key(key).or_else(|| counted_segment(key, conditions)));
     }
+    found.0.extend(quota_next_to_lockout(&spec.limits));
     found.add("spec.keepUseFor".to_owned(), unprotected_use(spec));
     found.0
 }
@@ -63,6 +68,21 @@ pub fn long_limit(spec: &QuotaPolicySpec) -> Option<(&str, u64)> {
     });
     let inline = spec.overrides.iter().flat_map(|it| &it.limits).map(|limit| (&limit.name, days(limit.window)));
     own.chain(inline).map(|(name, days)| (name.as_str(), days)).filter(|(_, days)| *days > 1).max_by_key(|it| it.1)
+}
+
+/// A reset clears all limits of a policy. That does no harm to one that would soon have expired anyway.
+fn quota_next_to_lockout(limits: &[LimitSpec]) -> Option<FieldError> {
+    let span_ns = |limit: &LimitSpec| limit.window.map(Duration::as_nanos).or(limit.period.map(Period::nominal_ns));
+    let lockout = limits.iter().filter(|it| it.block_for.is_some()).min_by_key(|it| span_ns(it))?;
+    let (i, quota) =
+        limits.iter().enumerate().find(|(_, it)| it.block_for.is_none() && span_ns(it) > span_ns(lockout))?;
+    let message = format!(
+        "the limit {} has blockFor, and resetting the policy after each successful login also clears the longer limit {}; \
+         move that one to a separate policy",
+        quoted(&lockout.name),
+        quoted(&quota.name)
+    );
+    Some(FieldError::new(format!("spec.limits[{i}]"), message))
 }
 
 fn unprotected_use(spec: &QuotaPolicySpec) -> Option<String> {
@@ -108,14 +128,19 @@ impl Warnings {
             let Some(parsed) = condition(spec) else { continue };
             let other = inherited.iter().chain(&checked).find(|(_, other)| exclude_each_other(&parsed, other));
             self.add(format!("{path}[{i}]"), other.map(|(other, _)| contradiction(noun, other, spec)));
+            let alternatives =
+                inherited.iter().chain(&checked).find_map(|(_, other)| alternative_paths(&parsed, other));
+            self.add(format!("{path}[{i}]"), alternatives);
             self.add(format!("{path}[{i}].key"), odd_key(&spec.key));
-            self.add(format!("{path}[{i}].exact"), spec.exact.as_deref().and_then(odd_value));
-            self.add(format!("{path}[{i}].in"), spec.one_of.iter().flatten().find_map(|value| odd_value(value)));
+            let odd_text = |text: &str| path_pattern(&spec.key, text).or_else(|| odd_value(text));
+            self.add(format!("{path}[{i}].exact"), spec.exact.as_deref().and_then(odd_text));
+            self.add(format!("{path}[{i}].in"), spec.one_of.iter().flatten().find_map(|value| odd_text(value)));
             // "Bearer " is a sensible prefix.
             let prefix = spec.prefix.as_deref().map(|prefix| prefix.trim_end_matches(' '));
-            self.add(format!("{path}[{i}].prefix"), prefix.and_then(odd_value));
+            self.add(format!("{path}[{i}].prefix"), prefix.and_then(odd_text));
             let suffix = spec.suffix.as_deref().map(|suffix| suffix.trim_start_matches(' '));
-            self.add(format!("{path}[{i}].suffix"), suffix.and_then(odd_value));
+            self.add(format!("{path}[{i}].suffix"), suffix.and_then(odd_text));
+            self.add(format!("{path}[{i}].template"), spec.template.as_deref().and_then(odd_template));
             checked.push((spec, parsed));
         }
         checked
@@ -149,6 +174,7 @@ fn describe(condition: &Match) -> String {
         Match { prefix: Some(prefix), .. } => format!("the prefix {}", quoted(prefix)),
         Match { suffix: Some(suffix), .. } => format!("the suffix {}", quoted(suffix)),
         Match { cidr: Some(networks), .. } => format!("an address in {}", first(networks)),
+        Match { template: Some(template), .. } => format!("a path like {}", quoted(template)),
         _ => "any value".to_owned(),
     };
     if condition.not { format!("not {named}") } else { named }
@@ -163,7 +189,7 @@ pub(crate) fn odd_key(key: &str) -> Option<String> {
     })
 }
 
-pub(crate) fn odd_value(text: &str) -> Option<String> {
+fn odd_characters(text: &str) -> Option<&'static str> {
     let is_in = |quote: char| text.len() > 1 && text.starts_with(quote) && text.ends_with(quote);
     let why = if text.starts_with(TYPOGRAPHIC_QUOTES) {
         "has typographic quotes, which are part of the text; use straight quotes"
@@ -173,7 +199,16 @@ pub(crate) fn odd_value(text: &str) -> Option<String> {
         "has an invisible character, which requests must have too; type it again"
     } else if text.trim() != text {
         "begins or ends with a space, which requests must have too; remove it"
-    } else if text.starts_with(['*', '^']) || text.ends_with('*') {
+    } else {
+        return None;
+    };
+    Some(why)
+}
+
+pub(crate) fn odd_value(text: &str) -> Option<String> {
+    let why = if let Some(why) = odd_characters(text) {
+        why
+    } else if text.starts_with('^') || text.contains('*') {
         "is not a pattern and matches only this very text; a condition can have a prefix, a suffix, or any: true"
     } else if text.contains('/') && text.parse::<quorate_limits::Network>().is_ok() {
         "is compared as text, and matches no address; for a network write a condition with cidr"
@@ -184,103 +219,4 @@ pub(crate) fn odd_value(text: &str) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn found(fields: &str) -> Vec<String> {
-        let spec = format!("{{limits: [{{name: a, algorithm: FixedWindow, limit: 1, window: 1s}}], {fields}}}");
-        warnings(&serde_yaml::from_str(&spec).unwrap()).iter().map(ToString::to_string).collect()
-    }
-
-    #[test]
-    fn what_never_matches_is_named_with_the_cause() {
-        for (fields, expected) in [
-            (
-                "match: [{key: k, exact: a}, {key: k, exact: b}]",
-                "spec.match[1]: the policy never applies: all conditions must hold, and \"k\" cannot have both the value \
-                 \"a\" and the value \"b\"; list the values with in, or write one policy or override for each value",
-            ),
-            ("match: [{key: k, prefix: b}, {key: k, exact: ab}]", "spec.match[1]: the policy never applies"),
-            ("match: [{key: k, prefix: ab}, {key: k, prefix: ac}]", "spec.match[1]: the policy never applies"),
-            (
-                "overrides: [{match: [{key: k, exact: a}, {key: k, exact: b}], limits: []}]",
-                "spec.overrides[0].match[1]: the override never applies",
-            ),
-            (
-                "match: [{key: k, prefix: pro-}], overrides: [{match: [{key: k, exact: acme}], limits: []}]",
-                "spec.overrides[0].match[0]: the override never applies",
-            ),
-            (
-                "overrides: [{match: [{key: k, exact: a}, {key: l, any: true}], exempt: true}, \
-                 {match: [{key: l, any: true}, {key: k, exact: a}], exempt: true, priority: 1}]",
-                "spec.overrides[0].match: the override never applies: spec.overrides[1] has the same conditions, and a higher",
-            ),
-            ("match: [{key: k, in: [a, b]}, {key: k, in: [c, d]}]", "spec.match[1]: the policy never applies"),
-            ("match: [{key: k, suffix: .com}, {key: k, suffix: .org}]", "spec.match[1]: the policy never applies"),
-            (
-                "match: [{key: k, cidr: [10.0.0.0/8], not: true}, {key: k, cidr: [10.1.0.0/16, 10.2.0.0/16]}]",
-                "spec.match[1]: the policy never applies: all conditions must hold, and \"k\" cannot have both not an \
-                 address in [\"10.0.0.0/8\"] and an address in [\"10.1.0.0/16\", …]; remove one of them",
-            ),
-            ("match: [{key: k, suffix: '*.example.com'}]", "spec.match[0].suffix: \"*.example.com\" is not a pattern"),
-            ("match: [{key: k, in: [a, ' b']}]", "spec.match[0].in: \" b\" begins or ends with a space"),
-            ("match: [{key: k, exact: “acme”}]", "spec.match[0].exact: \"“acme”\" has typographic quotes"),
-            ("match: [{key: k, exact: \"'acme'\"}]", "spec.match[0].exact: \"'acme'\" has quotes"),
-            ("match: [{key: k, prefix: /api/*}]", "spec.match[0].prefix: \"/api/*\" is not a pattern"),
-            ("match: [{key: k, exact: \"acme\\n\"}]", "spec.match[0].exact: \"acme\\n\" has an invisible character"),
-            ("domain: 'shop '", "spec.domain: \"shop \" begins or ends with a space"),
-            ("countBy: ['tenant, user']", "spec.countBy[0]: \"tenant, user\" is one key"),
-        ] {
-            let found = found(fields);
-            assert!(found.len() == 1 && found[0].starts_with(expected), "{fields}: {found:?}");
-        }
-    }
-
-    #[test]
-    fn limit_longer_than_a_day_asks_for_keep_use_for() {
-        let inline = "overrides: [{match: [{key: k, exact: a}], limits: [{name: a, window: 2d}]}]";
-        for (limit, more, advice) in [
-            ("algorithm: CalendarWindow, period: Month", "", Some("31d")),
-            ("algorithm: CalendarWindow, period: Week", "", Some("7d")),
-            ("algorithm: CalendarWindow, period: Year", "", Some("366d")),
-            ("algorithm: SlidingWindow, window: 24h1ms", "", Some("2d")),
-            ("algorithm: FixedWindow, window: 1h", inline, Some("2d")),
-            ("algorithm: CalendarWindow, period: Day", "", None),
-            ("algorithm: TokenBucket, window: 24h", "", None),
-            ("algorithm: Concurrency, holdTimeout: 24h", "", None),
-            ("algorithm: CalendarWindow, period: Month", "keepUseFor: 1h", None),
-            ("algorithm: CalendarWindow, period: Month", "keepUseFor: 0s", None),
-            ("algorithm: CalendarWindow, period: Month", "accounts: {}", None),
-        ] {
-            let spec = serde_yaml::from_str(&format!("{{limits: [{{name: a, limit: 1, {limit}}}], {more}}}")).unwrap();
-            let found: Vec<_> = warnings(&spec).iter().map(ToString::to_string).collect();
-            let expected = advice.map(|days| {
-                format!(
-                    "spec.keepUseFor: is not set, so deleting the policy even for a moment resets the limit a for all \
-                     clients; set it to {days}, or to 0s if that is intended (needs version 0.4 on all members)"
-                )
-            });
-            assert_eq!(found, Vec::from_iter(expected), "{limit} {more}");
-        }
-    }
-
-    #[test]
-    fn accounts_that_a_slip_would_delete_cause_a_warning() {
-        let spec = "{limits: [{name: a, limit: 1, algorithm: Balance}], accounts: {}, keepUseFor: 0s}";
-        let found = warnings(&serde_yaml::from_str(spec).unwrap());
-        assert!(found[0].to_string().starts_with("spec.keepUseFor: is less than a day"), "{found:?}");
-    }
-
-    #[test]
-    fn conditions_that_can_hold_together_cause_no_warning() {
-        for fields in [
-            "match: [{key: k, exact: a}, {key: l, exact: b}, {key: k, any: true}]",
-            "match: [{key: k, cidr: [10.0.0.0/8]}, {key: k, cidr: [10.1.0.0/16], not: true}]",
-            "match: [{key: k, in: [a, b]}, {key: k, exact: a, not: true}, {key: k, exact: c, not: true}]",
-            "match: [{key: k, prefix: a}, {key: k, prefix: ab}], overrides: [{match: [{key: k, exact: abc}], limits: []}]",
-            "match: [{key: k, exact: 'Acme, Inc.'}, {key: l, prefix: 'Bearer '}, {key: m, exact: ''}, {key: n, exact: O’Neil}]",
-        ] {
-            assert_eq!(found(fields), [""; 0], "{fields}");
-        }
-    }
-}
+mod tests;

@@ -54,6 +54,7 @@ pub const VARIABLES: &[(&str, Source)] = &[
     ("PEER_TLS_DIR", Source::Field("tls")),
     ("POD_IP", PORTS),
     ("POLICIES", Source::Operator("policies are QuotaPolicy resources")),
+    ("POLICIES_WATCH", Source::Env("it has no effect without POLICIES")),
     ("QUORATE_SERVER", Source::Operator("commands in a pod must reach the node of that pod")),
     ("RAFT_PORT", PORTS),
     ("RAFT_VOL_DIR", DATA),

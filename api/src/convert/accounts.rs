@@ -8,7 +8,7 @@ use super::checks::Errors;
 use super::limits::has_periods;
 use super::overflows::overflows;
 use crate::duration::Duration;
-use crate::spec::{AccountsSpec, NO_ACCOUNT_LIMIT, NO_ACCOUNTS, QuotaPolicySpec};
+use crate::spec::{AccountsSpec, NO_ACCOUNT_LIMIT, NO_ACCOUNTS, QuotaPolicySpec, SHARED_WITH_ACCOUNTS};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -22,6 +22,9 @@ pub(super) fn account_options(spec: &QuotaPolicySpec, errors: &mut Errors) -> Op
     };
     if !spec.limits.iter().any(|limit| has_periods(limit.algorithm)) {
         errors.add("spec.accounts", NO_ACCOUNT_LIMIT);
+    }
+    if spec.count_by.is_empty() {
+        errors.add("spec.countBy", SHARED_WITH_ACCOUNTS);
     }
     let thresholds = thresholds(&given.thresholds, errors);
     let keep_periods = given.keep_periods.and_then(|count| keep_periods(count, errors));

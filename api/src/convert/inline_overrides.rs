@@ -5,12 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_limits::{Algorithm, KeyMatch, Limit, Override};
 
 use super::checks::Errors;
-use super::limits::{
-    LIMITS_MAX, burst, change_calendar, has_window, hits, hits_spec, refuse_calendar_fields, soft, window_ns,
-    window_spec,
-};
+use super::limits::{LIMITS_MAX, burst, change_calendar, has_window, hits, hits_spec, soft, window_ns, window_spec};
 use super::matches::{key_matches, match_spec};
+use super::templates::refuse_templates;
 use crate::error::quoted;
+use crate::spec::lockouts::BLOCK_IN_OVERRIDE;
 use crate::spec::{LimitSpec, OverrideLimit, OverrideSpec};
 
 const OVERRIDES_MAX: usize = 256;
@@ -31,6 +30,7 @@ pub(super) fn overrides(
             errors.add(&match_path, "is empty; name the entries that it applies to");
         }
         let matches = key_matches(&match_path, &spec.matches, errors);
+        refuse_templates(&match_path, &spec.matches, errors);
         if matches.len() == spec.matches.len() && !matches.is_empty() {
             let first = *seen.entry((spec.priority, sorted(&matches))).or_insert(i);
             if first != i {
@@ -74,6 +74,9 @@ fn override_limits(
     for (i, spec) in given.iter().enumerate() {
         let path = format!("{path}.limits[{i}]");
         let (name_path, name) = (format!("{path}.name"), quoted(&spec.name));
+        if spec.block_for.is_some() {
+            errors.add(&format!("{path}.blockFor"), BLOCK_IN_OVERRIDE);
+        }
         let Some(index) = limit_specs.iter().position(|limit| limit.name == spec.name) else {
             let names: Vec<_> = limit_specs.iter().take(LIMITS_MAX).map(|limit| quoted(&limit.name)).collect();
             let message = format!("{name} is not a limit of this policy; its limits are {}", names.join(", "));
@@ -124,6 +127,14 @@ fn override_limit(path: &str, spec: &OverrideLimit, limit: &mut Limit, errors: &
     }
 }
 
+/// `fields` has the name of each field, and whether it is given.
+fn refuse_calendar_fields(path: &str, algorithm: Algorithm, fields: &[(&str, bool)], errors: &mut Errors) {
+    for (field, _) in fields.iter().filter(|(_, is_given)| *is_given) {
+        let message = format!("is only valid for CalendarWindow; leave it out of a {algorithm:?}");
+        errors.add(&format!("{path}.{field}"), message);
+    }
+}
+
 pub(super) fn override_spec(given: &Override, base: &[Limit]) -> OverrideSpec {
     let mut limits: Vec<_> = given
         .limits
@@ -163,5 +174,6 @@ fn override_limit_spec(own: &Limit, base: &Limit) -> OverrideLimit {
             .and_then(|(own, base)| (own.time_zone != base.time_zone).then(|| own.time_zone.to_string())),
         starts_on: calendars.and_then(|(own, base)| (own.starts_on != base.starts_on).then_some(own.starts_on.into())),
         soft: (own.soft != base.soft).then_some(own.soft),
+        block_for: None,
     }
 }

@@ -9,7 +9,7 @@ use quorate_limits::{Algorithm, Calendar, Limit, Period, Policy};
 use super::checks::{Errors, check_limit_name, check_unit};
 use crate::duration::Duration;
 use crate::error::quoted;
-use crate::spec::LimitSpec;
+use crate::spec::{DEFAULT_LIMIT_NAME, LimitSpec, TWO_UNNAMED};
 
 pub(super) const LIMITS_MAX: usize = 16;
 const HOLD_TIMEOUT_NS: std::ops::RangeInclusive<u64> = 1_000_000_000..=24 * 3600 * 1_000_000_000;
@@ -25,7 +25,8 @@ pub(super) fn limits(given: &[LimitSpec], errors: &mut Errors) -> Vec<Option<Lim
         let (name_path, name) = (format!("{path}.name"), quoted(&spec.name));
         check_limit_name(&name_path, &spec.name, errors);
         if !names.insert(&spec.name) {
-            errors.add(&name_path, format!("{name} is a duplicate; give each limit its own name"));
+            let duplicate = format!("{name} is a duplicate; give each limit its own name");
+            errors.add(&name_path, if spec.name == DEFAULT_LIMIT_NAME { TWO_UNNAMED } else { &duplicate });
         }
         parsed.push(limit(&path, spec, errors));
     }
@@ -35,22 +36,35 @@ pub(super) fn limits(given: &[LimitSpec], errors: &mut Errors) -> Vec<Option<Lim
 fn limit(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Limit> {
     let algorithm = spec.algorithm;
     let limit = hits(&format!("{path}.limit"), spec.limit, errors);
+    refuse_fields_of_others(path, spec, errors);
     let (window_ns, calendar) = if algorithm == Algorithm::CalendarWindow {
         calendar(path, spec, errors).map(|calendar| (calendar.period.nominal_ns(), calendar)).unzip()
     } else {
-        let given = [
-            ("period", spec.period.is_some()),
-            ("timeZone", spec.time_zone.is_some()),
-            ("startsOn", spec.starts_on.is_some()),
-        ];
-        refuse_calendar_fields(path, algorithm, &given, errors);
         (span_ns(path, spec, errors), None)
     };
     let unit = spec.unit.as_deref().and_then(|given| unit(path, algorithm, given, errors));
     let soft = soft(path, algorithm, spec.soft, errors);
     let (limit, window_ns) = (limit?, window_ns?);
-    let burst = burst(path, algorithm, spec.burst, limit, limit, errors)?;
-    Some(Limit { name: spec.name.clone(), algorithm, limit, window_ns, burst, calendar, unit, soft })
+    let given_burst = spec.burst.filter(|_| algorithm == Algorithm::TokenBucket);
+    let burst = burst(path, algorithm, given_burst, limit, limit, errors)?;
+    let block_ns = spec.block_for.map_or(0, Duration::as_nanos);
+    Some(Limit { name: spec.name.clone(), algorithm, limit, window_ns, burst, calendar, unit, soft, block_ns })
+}
+
+/// The algorithm has a default, so the likely mistake is that it was left out.
+fn refuse_fields_of_others(path: &str, spec: &LimitSpec, errors: &mut Errors) {
+    for (field, is_given, owner) in [
+        ("holdTimeout", spec.hold_timeout.is_some(), Algorithm::Concurrency),
+        ("burst", spec.burst.is_some(), Algorithm::TokenBucket),
+        ("period", spec.period.is_some(), Algorithm::CalendarWindow),
+        ("timeZone", spec.time_zone.is_some(), Algorithm::CalendarWindow),
+        ("startsOn", spec.starts_on.is_some(), Algorithm::CalendarWindow),
+    ] {
+        if is_given && spec.algorithm != owner {
+            let message = format!("is only valid for {owner:?}; write algorithm: {owner:?}, or leave it out");
+            errors.add(&format!("{path}.{field}"), message);
+        }
+    }
 }
 
 fn unit(path: &str, algorithm: Algorithm, given: &str, errors: &mut Errors) -> Option<Arc<str>> {
@@ -74,39 +88,34 @@ pub(super) fn soft(path: &str, algorithm: Algorithm, given: bool, errors: &mut E
 fn span_ns(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<u64> {
     let algorithm = spec.algorithm;
     if algorithm == Algorithm::Balance {
-        refuse_spans(path, spec, "is not valid for Balance, which never resets; leave it out", errors);
+        refuse_window(path, spec, "is not valid for Balance, which never resets; leave it out", errors);
         return Some(0);
     }
-    match (spec.window, spec.hold_timeout) {
-        (Some(window), None) if algorithm != Algorithm::Concurrency => window_ns(path, window, errors),
-        (None, Some(timeout)) if algorithm == Algorithm::Concurrency => hold_timeout_ns(path, timeout, errors),
-        (Some(_), Some(_)) => {
-            let extra = if algorithm == Algorithm::Concurrency { "window" } else { "holdTimeout" };
-            errors.add(&format!("{path}.{extra}"), format!("is not valid for {algorithm:?}; leave it out"));
-            None
-        }
-        _ => {
-            let (missing, why) = if algorithm == Algorithm::Concurrency {
-                ("holdTimeout", "the longest time of a reservation that is not renewed, and no window")
-            } else {
-                ("window", "the time within which the limit counts, and no holdTimeout")
-            };
-            errors.add(&format!("{path}.{missing}"), format!("is required for {algorithm:?}; give {why}"));
-            None
-        }
+    if algorithm == Algorithm::Concurrency {
+        let Some(timeout) = spec.hold_timeout else {
+            let message = "is required for Concurrency; give the longest time of a reservation that is not renewed, and no window";
+            errors.add(&format!("{path}.holdTimeout"), message);
+            return None;
+        };
+        refuse_window(path, spec, "is not valid for Concurrency; leave it out", errors);
+        return hold_timeout_ns(path, timeout, errors);
     }
+    // The errors of `period` and `holdTimeout` name an algorithm that needs no window.
+    if spec.window.is_none() && spec.period.is_none() && spec.hold_timeout.is_none() {
+        let message = format!("is required for {algorithm:?}; give the time within which the limit counts");
+        errors.add(&format!("{path}.window"), message);
+    }
+    window_ns(path, spec.window?, errors)
 }
 
-fn refuse_spans(path: &str, spec: &LimitSpec, message: &str, errors: &mut Errors) {
-    for (field, given) in [("window", spec.window), ("holdTimeout", spec.hold_timeout)] {
-        if given.is_some() {
-            errors.add(&format!("{path}.{field}"), message);
-        }
+fn refuse_window(path: &str, spec: &LimitSpec, message: &str, errors: &mut Errors) {
+    if spec.window.is_some() {
+        errors.add(&format!("{path}.window"), message);
     }
 }
 
 fn calendar(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Calendar> {
-    refuse_spans(path, spec, "is not valid for CalendarWindow; give period instead", errors);
+    refuse_window(path, spec, "is not valid for CalendarWindow; give period instead", errors);
     let Some(period) = spec.period else {
         let message = "is required for CalendarWindow; give Minute, Hour, Day, Week, Month or Year";
         errors.add(&format!("{path}.period"), message);
@@ -130,14 +139,6 @@ pub(super) fn change_calendar(
     }
     if let Some(day) = day.and_then(|day| starts_on(path, calendar.period, day, errors)) {
         calendar.starts_on = day;
-    }
-}
-
-/// `fields` has the name of each field, and whether it is given.
-pub(super) fn refuse_calendar_fields(path: &str, algorithm: Algorithm, fields: &[(&str, bool)], errors: &mut Errors) {
-    for (field, _) in fields.iter().filter(|(_, is_given)| *is_given) {
-        let message = format!("is only valid for CalendarWindow; leave it out of a {algorithm:?}");
-        errors.add(&format!("{path}.{field}"), message);
     }
 }
 
@@ -232,6 +233,7 @@ pub(super) fn limit_spec(limit: &Limit, policy: &Policy) -> LimitSpec {
         unit: limit.unit.as_deref().map(str::to_owned),
         soft: limit.soft,
         overflow_to: policy.overflow_target(&limit.name).map(|target| target.name.clone()),
+        block_for: (limit.block_ns > 0).then(|| window_spec(limit.block_ns)),
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_limits::{AddressKey, KeyMatch, Network, ValueMatch};
 
 use super::checks::{Errors, TEXT_BYTES_MAX};
+use super::templates::path_template;
 use crate::error::quoted;
 use crate::spec::{AddressSpec, Match};
 
@@ -36,30 +37,36 @@ pub(crate) fn condition(given: &Match) -> Option<KeyMatch> {
 }
 
 fn value_match(path: &str, given: &Match, errors: &mut Errors) -> Option<ValueMatch> {
-    let Match { exact, one_of, prefix, suffix, cidr, any, .. } = given;
+    let Match { exact, one_of, prefix, suffix, cidr, template, any, .. } = given;
     let at = |field: &str| format!("{path}.{field}");
-    let value = match (exact, one_of, prefix, suffix, cidr, any) {
-        (Some(value), None, None, None, None, None) => {
+    let value = match (exact, one_of, prefix, suffix, cidr, template, any) {
+        (Some(value), None, None, None, None, None, None) => {
             errors.check_text(&at("exact"), value, 0, TEXT_BYTES_MAX);
             ValueMatch::Exact(value.clone())
         }
-        (None, Some(values), None, None, None, None) => ValueMatch::In(texts(&at("in"), values, errors)),
-        (None, None, Some(prefix), None, None, None) => ValueMatch::Prefix(affix(&at("prefix"), prefix, errors)),
-        (None, None, None, Some(suffix), None, None) => ValueMatch::Suffix(affix(&at("suffix"), suffix, errors)),
-        (None, None, None, None, Some(cidr), None) => ValueMatch::Cidr(networks(&at("cidr"), cidr, errors)),
-        (None, None, None, None, None, Some(true)) => ValueMatch::Any,
-        (None, None, None, None, None, Some(false)) => {
+        (None, Some(values), None, None, None, None, None) => ValueMatch::In(texts(&at("in"), values, errors)),
+        (None, None, Some(prefix), None, None, None, None) => ValueMatch::Prefix(affix(&at("prefix"), prefix, errors)),
+        (None, None, None, Some(suffix), None, None, None) => ValueMatch::Suffix(affix(&at("suffix"), suffix, errors)),
+        (None, None, None, None, Some(cidr), None, None) => ValueMatch::Cidr(networks(&at("cidr"), cidr, errors)),
+        (None, None, None, None, None, Some(text), None) => {
+            ValueMatch::Template(path_template(&at("template"), text, errors)?)
+        }
+        (None, None, None, None, None, None, Some(true)) => ValueMatch::Any,
+        (None, None, None, None, None, None, Some(false)) => {
             let message = "can only be true; leave the entry out to match without this key, or add not: true to match \
                            only requests that lack it";
             errors.add(&at("any"), message);
             return None;
         }
-        (None, None, None, None, None, None) => {
-            errors.add(path, "has no value; give one of exact, in, prefix, suffix, cidr or any: true");
+        (None, None, None, None, None, None, None) => {
+            errors.add(path, "has no value; give one of exact, in, prefix, suffix, cidr, template or any: true");
             return None;
         }
         _ => {
-            errors.add(path, "has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true");
+            errors.add(
+                path,
+                "has more than one value; give only one of exact, in, prefix, suffix, cidr, template and any: true",
+            );
             return None;
         }
     };
@@ -133,6 +140,7 @@ pub(super) fn match_spec(key_match: &KeyMatch) -> Match {
             ValueMatch::Prefix(prefix) => spec.prefix = Some(prefix.clone()),
             ValueMatch::Suffix(suffix) => spec.suffix = Some(suffix.clone()),
             ValueMatch::Cidr(networks) => spec.cidr = Some(networks.iter().map(ToString::to_string).collect()),
+            ValueMatch::Template(template) => spec.template = Some(template.as_str().to_owned()),
             ValueMatch::Any => spec.any = Some(true),
             ValueMatch::Not(inner) => {
                 spec.not = true;

@@ -9,8 +9,10 @@ use self::accounts::{account_options, accounts_spec, check_consistency};
 use self::checks::{Errors, TEXT_BYTES_MAX, metadata, object_name};
 use self::inline_overrides::{override_spec, overrides};
 use self::limits::{limit_spec, limits};
+use self::lockouts::check_lockouts;
 pub(crate) use self::matches::condition;
 use self::matches::{address_keys, address_spec, key_matches, match_spec};
+use self::templates::check_templates;
 use crate::duration::Duration;
 use crate::error::{InvalidPolicy, quoted};
 use crate::spec::{DOMAIN_BYTES_MAX, PolicyDocument, PolicyMetadata, QuotaPolicySpec};
@@ -20,10 +22,12 @@ mod binding_cost;
 mod checks;
 mod inline_overrides;
 mod limits;
+mod lockouts;
 mod matches;
 mod overflows;
 mod quota_binding;
 mod quota_override;
+mod templates;
 
 /// Fallback policies, which the bootstrap creates. They apply only to requests that no other policy of their domain
 /// matches.
@@ -39,9 +43,11 @@ impl TryFrom<&PolicyDocument> for Policy {
         let name = object_name(&resource.metadata, "policy", &mut errors);
         errors.check_text("spec.domain", &spec.domain, 1, DOMAIN_BYTES_MAX);
         let matches = key_matches("spec.match", &spec.matches, &mut errors);
+        check_templates(spec, &mut errors);
         check_count_by(&spec.count_by, &mut errors);
         let addresses = address_keys(&spec.addresses, &spec.count_by, &mut errors);
         let limits = limits(&spec.limits, &mut errors);
+        check_lockouts(spec, &mut errors);
         let overrides = overrides(&spec.overrides, &spec.limits, &limits, &mut errors);
         check_consistency(spec, &mut errors);
         if let Some(long) = spec.keep_use_for.filter(|time| time.as_nanos() > Limit::WINDOW_NS_MAX) {
@@ -80,7 +86,7 @@ pub(crate) fn override_name(metadata: &PolicyMetadata) -> Result<PolicyName, Inv
 }
 
 fn check_count_by(keys: &[String], errors: &mut Errors) {
-    errors.check_count("spec.countBy", keys.len(), 1, COUNT_BY_MAX);
+    errors.check_count("spec.countBy", keys.len(), 0, COUNT_BY_MAX);
     let mut seen = BTreeSet::new();
     for (i, key) in keys.iter().enumerate() {
         let path = format!("spec.countBy[{i}]");

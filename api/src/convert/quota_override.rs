@@ -8,7 +8,9 @@ use super::checks::{Errors, check_dns_subdomain, check_limit_name, metadata, obj
 use super::inline_overrides::check_limits_or_exempt;
 use super::limits::{LIMITS_MAX, burst, hits, hits_spec, starts_on, time_zone};
 use super::matches::{key_matches, match_spec};
+use super::templates::refuse_templates;
 use crate::error::{InvalidPolicy, quoted};
+use crate::spec::lockouts::BLOCK_IN_OVERRIDE;
 use crate::spec::{NO_WINDOW, ONLY_NEGATED, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
 
 impl TryFrom<&OverrideDocument> for QuotaOverride {
@@ -34,6 +36,7 @@ impl TryFrom<&OverrideDocument> for QuotaOverride {
             errors.add("spec.match", ONLY_NEGATED);
         }
         let matches = key_matches("spec.match", &spec.matches, &mut errors);
+        refuse_templates("spec.match", &spec.matches, &mut errors);
         check_limits_or_exempt("spec", !spec.limits.is_empty(), spec.exempt, &mut errors);
         let limits = all_values(&spec.limits, &mut errors);
         let expires_at = spec.expires_at.as_deref().and_then(|text| expiry(text, &mut errors));
@@ -59,6 +62,9 @@ fn all_values(given: &[ObjectLimit], errors: &mut Errors) -> Vec<LimitValues> {
 }
 
 fn values(path: &str, spec: &ObjectLimit, errors: &mut Errors) -> LimitValues {
+    if spec.block_for.is_some() {
+        errors.add(&format!("{path}.blockFor"), BLOCK_IN_OVERRIDE);
+    }
     if spec.window.is_some() {
         errors.add(&format!("{path}.window"), NO_WINDOW);
     } else if *spec == (ObjectLimit { name: spec.name.clone(), ..ObjectLimit::default() }) {
@@ -97,6 +103,7 @@ impl From<&QuotaOverride> for OverrideDocument {
             starts_on: values.starts_on.map(i64::from),
             soft: values.soft,
             window: None,
+            block_for: None,
         });
         let spec = QuotaOverrideSpec {
             policy_ref: PolicyRef { name: object.policy.clone() },

@@ -8,6 +8,7 @@ use crate::parse_policy;
 mod accounts;
 mod bindings;
 mod client_quotas;
+mod short_policies;
 
 /// Parses a policy with this spec, or returns every error.
 fn parse(spec: &str) -> Result<Policy, Vec<String>> {
@@ -44,6 +45,7 @@ fn limit_of(name: &str, algorithm: quorate_limits::Algorithm, limit: u64, window
         calendar: None,
         soft: false,
         unit: None,
+        block_ns: 0,
     }
 }
 
@@ -168,10 +170,9 @@ fn invalid_field_is_refused_with_its_path() {
             format!("{{domain: {}, limits: [{DAILY}]}}", "x".repeat(129)),
             format!("spec.domain: {cut} has 129 bytes; give at most 128"),
         ),
-        (format!("{{countBy: [], limits: [{DAILY}]}}"), "spec.countBy: has 0 entries; give 1 to 8".to_owned()),
         (
             format!("{{countBy: [{}], limits: [{DAILY}]}}", repeated(9, |i| format!("k{i}"))),
-            "spec.countBy: has 9 entries; give 1 to 8".to_owned(),
+            "spec.countBy: has 9 entries; give at most 8".to_owned(),
         ),
         (
             format!("{{countBy: [a, b, a], limits: [{DAILY}]}}"),
@@ -207,14 +208,14 @@ fn invalid_match_is_refused_with_its_path() {
     let long = "x".repeat(257);
     let cut = format!("\"{}\"…", "x".repeat(64));
     for (matches, message) in [
-        ("{key: a}".to_owned(), "[0]: has no value; give one of exact, in, prefix, suffix, cidr or any: true".to_owned()),
+        ("{key: a}".to_owned(), "[0]: has no value; give one of exact, in, prefix, suffix, cidr, template or any: true".to_owned()),
         (
             "{key: a, exact: b, prefix: b}".to_owned(),
-            "[0]: has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true".to_owned(),
+            "[0]: has more than one value; give only one of exact, in, prefix, suffix, cidr, template and any: true".to_owned(),
         ),
         (
             "{key: a, exact: b, any: true}".to_owned(),
-            "[0]: has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true".to_owned(),
+            "[0]: has more than one value; give only one of exact, in, prefix, suffix, cidr, template and any: true".to_owned(),
         ),
         (
             "{key: a, any: false}".to_owned(),
@@ -245,8 +246,8 @@ fn invalid_limit_is_refused_with_its_path() {
             r#"name: "Bucket" is not a limit's name; use at most 63 lower case letters, digits and '-', with a letter or digit at both ends"#,
         ),
         (
-            "TokenBucket",
-            "Concurrency",
+            "TokenBucket, limit: 10, window: 1s, burst: 20",
+            "Concurrency, limit: 10, window: 1s",
             "holdTimeout: is required for Concurrency; give the longest time of a reservation that is not renewed, and no window",
         ),
         ("limit: 10", "limit: -1", "limit: -1 is out of bounds; give 0 to 1000000000000000"),
@@ -264,8 +265,16 @@ fn invalid_limit_is_refused_with_its_path() {
             "burst: 0 would admit nothing; give at least 1, or set limit to 0 to deny everything",
         ),
         ("burst: 20", "burst: -1", "burst: -1 is out of bounds; give 0 to 1000000000000000"),
-        ("TokenBucket", "FixedWindow", "burst: is only valid for TokenBucket; leave it out of a FixedWindow"),
-        ("TokenBucket", "SlidingWindow", "burst: is only valid for TokenBucket; leave it out of a SlidingWindow"),
+        (
+            "TokenBucket",
+            "FixedWindow",
+            "burst: is only valid for TokenBucket; write algorithm: TokenBucket, or leave it out",
+        ),
+        (
+            "TokenBucket",
+            "SlidingWindow",
+            "burst: is only valid for TokenBucket; write algorithm: TokenBucket, or leave it out",
+        ),
     ] {
         let spec = format!("{{limits: [{DAILY}, {}]}}", BUCKET.replace(old, new));
         assert_eq!(parse(&spec).unwrap_err(), [format!("spec.limits[1].{message}")], "{new}");
@@ -415,6 +424,7 @@ fn limit_and_others() -> impl Strategy<Value = (Limit, Vec<Limit>)> {
                     calendar: None,
                     soft: false,
                     unit: None,
+                    block_ns: 0,
                 };
                 let limits: Vec<_> = all.into_iter().map(with).collect();
                 (limits[0].clone(), limits)
@@ -428,7 +438,7 @@ fn policy() -> impl Strategy<Value = Policy> {
     let limits = proptest::collection::vec(limit_and_others(), 1..4);
     let overrides = proptest::collection::vec((key_matches(1), proptest::collection::vec(0..4_usize, 4)), 0..3);
     let choices = (0..3_usize, any::<bool>(), 0..4_u8);
-    (name, ".{1,20}", key_matches(0), proptest::collection::btree_set(".{1,20}", 1..4), limits, overrides, choices)
+    (name, ".{1,20}", key_matches(0), proptest::collection::btree_set(".{1,20}", 0..4), limits, overrides, choices)
         .prop_map(
             |((namespace, name), domain, matches, count_by, mut limits, overrides, (enforcement, allow, options))| {
                 for (i, (limit, others)) in limits.iter_mut().enumerate() {

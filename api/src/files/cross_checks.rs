@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use quorate_limits::{Override, Policy, PolicyName, QuotaOverride};
 
-use crate::account_warnings::override_account_warnings;
 use crate::conditions::may_overlap;
 use crate::error::FieldError;
 use crate::hidden::{Hidden, TWINS_MAX, hides, twin_order};
 use crate::http::policy_ref;
+use crate::override_mistakes::override_mistakes;
 use crate::unreachable::{PolicyIndex, unreachable_limits};
 
 /// How many pairs of a policy and an override are compared. Beyond that, an override is assumed to apply.
@@ -86,12 +86,12 @@ pub(super) fn ineffective<'a>(
     first_of_each(causes, |why, others| format!("has no effect on {name}{others}: {why}"))
 }
 
-/// The overrides of a policy that probably do not change its accounts as intended: the first one for each cause.
-pub(super) fn about_accounts<'a>(
+/// The overrides of a policy that probably do not count as intended: the first one for each cause.
+pub(super) fn likely_mistakes<'a>(
     policy: &Policy,
     overrides: &[&'a QuotaOverride],
 ) -> Vec<(&'a QuotaOverride, FieldError)> {
-    let causes = by_cause(overrides, |object| override_account_warnings(object, policy));
+    let causes = by_cause(overrides, |object| override_mistakes(object, policy));
     first_of_each(causes, |why, others| format!("{why}{others}"))
 }
 

@@ -13,12 +13,12 @@ use serde_yaml::Value;
 
 use self::listing::{Listing, NESTED_MAX, has_extension};
 use self::places::{ObjectPlace, ObjectPlaces};
-use crate::account_warnings::inline_account_warnings;
 use crate::document::{
     ERRORS_MAX, Object, Page, is_binding_list, objects, override_from_value, page, policy_from_value,
 };
 use crate::error::FieldError;
 use crate::http::policy_ref;
+use crate::override_mistakes::inline_mistakes;
 use crate::spec::{BINDING_KIND, DEFAULT_NAMESPACE, KIND, OVERRIDE_KIND, OverrideDocument, PolicyDocument};
 use crate::text::{FILE_BYTES_MAX, decode_lossy, read_bounded};
 use crate::tree::{TEXT_BYTES_MAX, documents};
@@ -26,11 +26,13 @@ use crate::warnings::{override_warnings, warnings};
 
 mod binding_files;
 mod cross_checks;
+mod digest;
 mod listing;
 mod places;
 mod writes;
 
 pub use binding_files::{misfits, new_misfits};
+pub use digest::content_digest;
 pub use listing::IN_SUBFOLDER;
 pub use writes::{binding_write_warnings, write_warnings};
 
@@ -323,7 +325,7 @@ impl FileSet {
             let message = format!("may not fit: built-in policies count towards the {POLICIES_MAX} of a cluster");
             self.warn([place.of(FieldError::new("", message))]);
         }
-        let found = warnings(&PolicyDocument::from(&policy).spec).into_iter().chain(inline_account_warnings(&policy));
+        let found = warnings(&PolicyDocument::from(&policy).spec).into_iter().chain(inline_mistakes(&policy));
         self.warn(found.map(|warning| place.of(warning)));
         self.policies.add(&policy.name, place);
         self.read.policies.push(policy);
@@ -401,7 +403,7 @@ impl FileSet {
             if let Some(policy) = self.policies.by_name.get(name).and_then(|(_, index)| policies.get(*index)) {
                 let hidden = cross_checks::hidden(policy, objects, |_| Vec::new());
                 let found = cross_checks::ineffective(policy, objects).into_iter().chain(hidden);
-                let found = found.chain(cross_checks::about_accounts(policy, objects));
+                let found = found.chain(cross_checks::likely_mistakes(policy, objects));
                 let placed = found.filter_map(|(object, warning)| self.overrides.of(&object.name, warning));
                 warnings.extend(placed.take(ERRORS_MAX.saturating_sub(warnings.len())));
             } else if let Some(first) = objects.first().filter(|_| missing_policies.len() < ERRORS_MAX) {

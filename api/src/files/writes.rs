@@ -7,11 +7,11 @@ use quorate_limits::{Owner, Policy, PolicyName, QuotaOverride, Rules, StoredOver
 
 use super::binding_files::{misfits, new_misfits};
 use super::cross_checks;
-use crate::account_warnings::inline_account_warnings;
 use crate::account_warnings::unfit_overrides::unfit_override_warnings;
 use crate::binding_warnings::own_warnings;
 use crate::error::FieldError;
 use crate::http::{Warning, policy_ref};
+use crate::override_mistakes::inline_mistakes;
 use crate::spec::{OverrideDocument, PolicyDocument};
 use crate::warnings::{override_warnings, warnings};
 
@@ -37,7 +37,7 @@ pub fn write_warnings(
         found.len() < WARNINGS_MAX
     };
     for policy in policies {
-        for warning in warnings(&PolicyDocument::from(policy).spec).into_iter().chain(inline_account_warnings(policy)) {
+        for warning in warnings(&PolicyDocument::from(policy).spec).into_iter().chain(inline_mistakes(policy)) {
             add(&policy.name, warning);
         }
     }
@@ -56,7 +56,7 @@ pub fn write_warnings(
         if let Some(policy) = written.get(name).copied().or_else(|| Some(rules.find(name)?.3)) {
             let hidden = cross_checks::hidden(policy, objects, stored_twins);
             let found = cross_checks::ineffective(policy, objects).into_iter().chain(hidden);
-            for (object, warning) in found.chain(cross_checks::about_accounts(policy, objects)) {
+            for (object, warning) in found.chain(cross_checks::likely_mistakes(policy, objects)) {
                 add(&object.name, warning);
             }
         } else if let Some(first) = objects.first() {

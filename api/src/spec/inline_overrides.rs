@@ -4,8 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::limits::{optional_hits, time_zone, window_bounds};
+use super::limits::{default_limit_name, optional_hits, time_zone, window_bounds};
+use super::lockouts::BLOCK_IN_OVERRIDE;
 use super::matches::{Match, distinct_matches};
+use super::templates::no_templates;
 use crate::duration::Duration;
 
 /// Different limits for more specific matches.
@@ -16,7 +18,7 @@ pub struct OverrideSpec {
     /// Conditions that must all hold within the descriptor that matched the policy.
     #[serde(rename = "match")]
     #[schemars(length(min = 1, max = 16))]
-    #[schemars(extend("x-kubernetes-validations" = [distinct_matches()]))]
+    #[schemars(extend("x-kubernetes-validations" = [distinct_matches(), no_templates()]))]
     pub matches: Vec<Match>,
     /// The limits that differ. Required unless `exempt` is set.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -39,12 +41,13 @@ pub struct OverrideSpec {
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || \
-                 has(self.soft)",
+                 has(self.soft) || has(self.blockFor)",
         "message": "changes nothing; give limit, window, burst, timeZone, startsOn or soft",
     },
 ]))]
 pub struct OverrideLimit {
     /// The name of one of the policy's limits.
+    #[serde(default = "default_limit_name")]
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
     /// Hits per window; 0 denies everything.
@@ -70,6 +73,11 @@ pub struct OverrideLimit {
     /// Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub soft: Option<bool>,
+    /// Always refused: only the policy's own limit has it.
+    // In the schema, so that the API server gives the reason instead of dropping an unknown field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [{"rule": "false", "message": BLOCK_IN_OVERRIDE}]))]
+    pub block_for: Option<Duration>,
 }
 
 pub(super) fn limits_or_exempt() -> Value {

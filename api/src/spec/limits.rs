@@ -5,19 +5,16 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::lockouts::{BLOCK_ALGORITHMS, BLOCK_WITH_UNIT, block_covers_window};
 use crate::duration::Duration;
 
 /// One named limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(
-    rename_all = "camelCase",
-    deny_unknown_fields,
-    expecting = "an object with `name`, `algorithm`, `limit` and `window`"
-)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `limit` and `window`")]
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow' || \
-                 self.algorithm == 'Balance'",
+                 self.algorithm == 'Balance' || has(self.period) || has(self.holdTimeout)",
         "message": "window is missing; give the time within which the limit counts",
         "fieldPath": ".window",
     },
@@ -33,12 +30,12 @@ use crate::duration::Duration;
     },
     {
         "rule": "!has(self.holdTimeout) || self.algorithm == 'Concurrency'",
-        "message": "holdTimeout is only valid for Concurrency; leave it out of other limits",
+        "message": "holdTimeout is only valid for Concurrency; write algorithm: Concurrency, or leave it out",
         "fieldPath": ".holdTimeout",
     },
     {
         "rule": "!has(self.burst) || self.algorithm == 'TokenBucket'",
-        "message": "burst is only valid for TokenBucket; leave it out of other limits",
+        "message": "burst is only valid for TokenBucket; write algorithm: TokenBucket, or leave it out",
         "fieldPath": ".burst",
     },
     {
@@ -58,7 +55,8 @@ use crate::duration::Duration;
     },
     {
         "rule": "self.algorithm == 'CalendarWindow' || !(has(self.period) || has(self.timeZone) || has(self.startsOn))",
-        "message": "period, timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits",
+        "message": "period, timeZone and startsOn are only valid for CalendarWindow; write algorithm: CalendarWindow, or \
+                    leave them out",
     },
     {
         "rule": "!has(self.startsOn) || !has(self.period) || self.period == 'Month' || self.period == 'Week'",
@@ -95,14 +93,23 @@ use crate::duration::Duration;
         "message": SOFT_OVERFLOW,
         "fieldPath": ".soft",
     },
+    {
+        "rule": "!has(self.blockFor) || self.algorithm in ['FixedWindow', 'SlidingWindow', 'TokenBucket']",
+        "message": BLOCK_ALGORITHMS,
+        "fieldPath": ".blockFor",
+    },
+    {"rule": "!has(self.blockFor) || !has(self.unit)", "message": BLOCK_WITH_UNIT, "fieldPath": ".blockFor"},
+    block_covers_window(),
 ]))]
 pub struct LimitSpec {
     /// Unique within the policy; lower case letters, digits and dashes.
+    #[serde(default = "default_limit_name")]
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
     /// How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
     /// any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
     /// calendar), `Concurrency` (slots that reservations take), `Balance` (never resets; needs `accounts`).
+    #[serde(default = "default_algorithm")]
     #[schemars(schema_with = "algorithm")]
     pub algorithm: Algorithm,
     /// Hits per window, or slots for `Concurrency`; 0 denies everything. For a `Balance`, the amount with which a new
@@ -153,6 +160,26 @@ pub struct LimitSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub overflow_to: Option<String>,
+    /// A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`,
+    /// `SlidingWindow` and `TokenBucket`. Needs feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {"rule": Duration::rule("self", "0s", "8784h"), "message": "is too long; give at most 8784h (366 days)"},
+    ]))]
+    pub block_for: Option<Duration>,
+}
+
+/// The name of a limit that is written without one, in a policy or in an override.
+pub(crate) const DEFAULT_LIMIT_NAME: &str = "default";
+pub(crate) const TWO_UNNAMED: &str =
+    "two limits have the name default, which a limit without a name gets; give each limit its own name";
+
+pub(super) fn default_limit_name() -> String {
+    DEFAULT_LIMIT_NAME.to_owned()
+}
+
+fn default_algorithm() -> Algorithm {
+    Algorithm::SlidingWindow
 }
 
 pub(crate) const SOFT_OVERFLOW: &str =

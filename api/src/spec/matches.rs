@@ -6,16 +6,17 @@ use serde_json::{Value, json};
 
 /// CEL for the number of values that a condition has. `in` is a reserved word, which Kubernetes escapes.
 const VALUES: &str = "(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + \
-    (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0)";
+    (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.template) ? 1 : 0) + (has(self.any) ? 1 : 0)";
 
-/// A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.
+/// A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
+/// and `any`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object like {key: client_id, exact: acme}")]
 #[schemars(extend("x-kubernetes-validations" = [
-    {"rule": format!("{VALUES} > 0"), "message": "has no value; give one of exact, in, prefix, suffix, cidr or any: true"},
+    {"rule": format!("{VALUES} > 0"), "message": "has no value; give one of exact, in, prefix, suffix, cidr, template or any: true"},
     {
         "rule": format!("{VALUES} < 2"),
-        "message": "has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true",
+        "message": "has more than one value; give only one of exact, in, prefix, suffix, cidr, template and any: true",
     },
     {"rule": "bytes(self.key).size() <= 256", "message": "key has more than 256 bytes", "fieldPath": ".key"},
     {
@@ -61,6 +62,12 @@ pub struct Match {
     #[schemars(length(min = 1, max = 256))]
     #[schemars(inner(length(max = 49), regex(pattern = r"^[0-9a-fA-F:.]+(/[0-9]{1,3})?$")))]
     pub cidr: Option<Vec<String>>,
+    /// The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
+    /// final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
+    /// feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub template: Option<String>,
     /// `true` matches every value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [

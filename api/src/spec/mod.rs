@@ -5,7 +5,7 @@
 //! Every string, list and map has a bound. Without it the API server could not estimate the cost of the rules and would
 //! reject the definition. `maxLength` counts characters and the limiter counts bytes, so the rules use `bytes(…)`.
 
-use quorate_limits::AccountOptions;
+use quorate_limits::{AccountOptions, TemplateError};
 pub use quorate_limits::{Algorithm, Consistency, Enforcement, OnExpiry, OnUnavailable, Overdraft, Period};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,9 @@ pub use self::binding_cost::{CostFrom, CostSpec, WeightsSpec};
 pub use self::inline_overrides::{OverrideLimit, OverrideSpec};
 use self::inline_overrides::{for_each_override, no_override_with};
 pub use self::limits::LimitSpec;
-pub(crate) use self::limits::SOFT_OVERFLOW;
 pub(crate) use self::limits::algorithm;
+pub(crate) use self::limits::{DEFAULT_LIMIT_NAME, SOFT_OVERFLOW, TWO_UNNAMED};
+use self::lockouts::{BLOCK_OF_EVERYBODY, BLOCK_WITH_ACCOUNTS, BLOCK_WITH_LEASES, BLOCK_WITH_OVERDRAFT, no_block_with};
 pub use self::matches::{AddressSpec, Match};
 use self::matches::{distinct_matches, valid_networks};
 pub use self::quota_binding::{
@@ -26,15 +27,20 @@ pub use self::quota_binding::{
 pub(crate) use self::quota_binding::{NO_NAMESPACE, NO_SECTION, ONLY_WITH_MODEL_USAGE, TIMEOUT_BOUNDS, key_from};
 pub(crate) use self::quota_override::{NO_WINDOW, ONLY_NEGATED};
 pub use self::quota_override::{OVERRIDE_KIND, ObjectLimit, OverrideDocument, PolicyRef, QuotaOverrideSpec};
+use self::templates::{
+    TEMPLATE_KEY_COUNTED, TEMPLATE_WITH_ACCOUNTS, TEMPLATE_WITH_NOT, for_each_template, no_template_with,
+};
 use crate::duration::Duration;
 
 mod accounts;
 pub(crate) mod binding_cost;
 mod inline_overrides;
 mod limits;
+pub(crate) mod lockouts;
 mod matches;
 mod quota_binding;
 mod quota_override;
+pub(crate) mod templates;
 
 /// The group and version of the resource.
 pub const API_VERSION: &str = "quorate.dev/v1alpha1";
@@ -87,6 +93,8 @@ const STARTS_ON_UNFIT: &str =
     "an override's startsOn does not fit the period; give 1 to 7 for Week, 1 to 31 for Month, and none for others";
 pub(crate) const NO_ACCOUNT_LIMIT: &str =
     "needs a CalendarWindow or Balance limit; add one to limits, or remove accounts";
+pub(crate) const SHARED_WITH_ACCOUNTS: &str = "countBy: [] cannot be combined with accounts, because an account belongs to \
+    a client; name a key in countBy, or remove accounts";
 pub(crate) const NO_ACCOUNTS: &str = "is required for a Balance; write accounts: {}";
 
 /// How many requests a client may make, and what happens beyond that.
@@ -175,6 +183,21 @@ pub(crate) const NO_ACCOUNTS: &str = "is required for a Balance; write accounts:
         "message": "Leased cannot be combined with unit, soft or accounts, because a lost lease counts as used; use Exact",
         "fieldPath": ".consistency",
     },
+    {"rule": "!has(self.accounts) || size(self.countBy) > 0", "message": SHARED_WITH_ACCOUNTS, "fieldPath": ".countBy"},
+    {"rule": "size(self.limits.filter(l, l.name == 'default')) < 2", "message": TWO_UNNAMED, "fieldPath": ".limits"},
+    no_block_with("has(self.consistency) && self.consistency == 'Leased'", BLOCK_WITH_LEASES),
+    no_block_with("has(self.overdraft) && self.overdraft == 'Allow'", BLOCK_WITH_OVERDRAFT),
+    no_block_with("size(self.countBy) == 0", BLOCK_OF_EVERYBODY),
+    no_block_with("has(self.accounts)", BLOCK_WITH_ACCOUNTS),
+    for_each_template("!has(m.not) || !m.not", TEMPLATE_WITH_NOT),
+    for_each_template("!(m.key in self.countBy)", TEMPLATE_KEY_COUNTED),
+    for_each_template("!has(self.accounts)", TEMPLATE_WITH_ACCOUNTS),
+    no_template_with(TemplateError::NotAbsolute),
+    no_template_with(TemplateError::TooLong),
+    no_template_with(TemplateError::Query),
+    no_template_with(TemplateError::Percent),
+    no_template_with(TemplateError::Colon),
+    no_template_with(TemplateError::Wildcard),
 ]))]
 pub struct QuotaPolicySpec {
     /// The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
@@ -195,8 +218,9 @@ pub struct QuotaPolicySpec {
     #[schemars(extend("x-kubernetes-validations" = [distinct_matches(), valid_networks()]))]
     pub matches: Vec<Match>,
     /// The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match.
+    /// An empty list makes one counter for all requests, and needs feature level 6.
     #[serde(default = "default_count_by")]
-    #[schemars(length(min = 1, max = 8), inner(length(min = 1, max = 256)))]
+    #[schemars(length(max = 8), inner(length(min = 1, max = 256)))]
     #[schemars(extend("x-kubernetes-list-type" = "set"))]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": "self.all(key, bytes(key).size() <= 256)", "message": "a key has more than 256 bytes"},

@@ -4,8 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::inline_overrides::{limits_or_exempt, not_limits_and_exempt};
-use super::limits::{optional_hits, time_zone};
+use super::limits::{default_limit_name, optional_hits, time_zone};
+use super::lockouts::BLOCK_IN_OVERRIDE;
 use super::matches::{Match, distinct_matches, valid_networks};
+use super::templates::no_templates;
 use super::{API_VERSION, PolicyMetadata};
 use crate::duration::Duration;
 
@@ -51,6 +53,7 @@ pub struct QuotaOverrideSpec {
     #[schemars(extend("x-kubernetes-validations" = [
         distinct_matches(),
         valid_networks(),
+        no_templates(),
         {"rule": "size(self) == 0 || self.exists(m, !has(m.not) || !m.not)", "message": ONLY_NEGATED},
     ]))]
     pub matches: Vec<Match>,
@@ -89,7 +92,7 @@ pub struct PolicyRef {
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft) || \
-                 has(self.window)",
+                 has(self.window) || has(self.blockFor)",
         "message": "changes nothing; give limit, burst, timeZone, startsOn or soft",
     },
     {"rule": "!has(self.window)", "message": NO_WINDOW, "fieldPath": ".window"},
@@ -101,6 +104,7 @@ pub struct PolicyRef {
 ]))]
 pub struct ObjectLimit {
     /// The name of one of the policy's limits.
+    #[serde(default = "default_limit_name")]
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
     /// Hits per window, or slots; 0 denies everything.
@@ -126,4 +130,8 @@ pub struct ObjectLimit {
     // In the schema, so that the API server gives the reason instead of dropping an unknown field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Duration>,
+    /// Always refused: only the policy's own limit has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [{"rule": "false", "message": BLOCK_IN_OVERRIDE}]))]
+    pub block_for: Option<Duration>,
 }

@@ -48,7 +48,7 @@ pub fn unreachable_limits<'a>(
                         None => format!("spec.limits[{i}]"),
                         Some(inline) => format!("spec.overrides[{inline}].limits"),
                     };
-                    found.insert((number, i), FieldError::new(path, message(limit, general, tighter)));
+                    found.insert((number, i), FieldError::new(path, message(policy, limit, general, tighter)));
                 }
             }
         }
@@ -56,11 +56,17 @@ pub fn unreachable_limits<'a>(
     found.into_values().collect()
 }
 
-fn message(limit: &Limit, general: &Policy, tighter: &Limit) -> String {
+fn message(policy: &Policy, limit: &Limit, general: &Policy, tighter: &Limit) -> String {
     let name = policy_ref(&general.name);
+    // An override has no templates, and gives nobody a part of a shared counter.
+    let remedy = if general.count_by.is_empty() || policy.count_by.is_empty() || policy.templates().next().is_some() {
+        "lower this limit, or raise that one".to_owned()
+    } else {
+        format!("to give these clients more, create a QuotaOverride for {name}")
+    };
     format!(
         "the limit {} ({}) can never be reached: policy {name} also applies to these requests, and its limit {} is {}; \
-         to give these clients more, create a QuotaOverride for {name}",
+         {remedy}",
         limit.name,
         describe(limit),
         tighter.name,
@@ -69,11 +75,13 @@ fn message(limit: &Limit, general: &Policy, tighter: &Limit) -> String {
 }
 
 /// Whether `general` denies requests in the domain of `policy`, and keeps what it has counted as long as `policy` does.
+/// A lockout does not, because each successful login resets it.
 fn binds(general: &Policy, policy: &Policy) -> bool {
     general.domain == policy.domain
         && general.name != policy.name
         && general.enforcement == Enforcement::Enforce
         && !general.options.fallback
+        && !general.has_lockout()
         && general.options.overdraft == Overdraft::Deny
         && (general.options.on_expiry == OnExpiry::Keep || policy.options.on_expiry == OnExpiry::Refund)
 }

@@ -149,3 +149,28 @@ fn policies_for_other_clients_are_not_candidates() {
     assert!(all.iter().all(|policy| index.candidates(policy).count() <= 2));
     assert_eq!(unreachable_limits(&all[15_999], index.candidates(&all[15_999]), |_| false).len(), 1);
 }
+
+#[test]
+fn shared_counters_and_templates_hide_only_what_they_count() {
+    let template = "match: [{key: path, template: '/a/*'}],";
+    for (own, general, is_reported) in [
+        ("", "countBy: [],", true),
+        ("countBy: [],", "countBy: [],", true),
+        ("countBy: [],", "", false),
+        (template, "", true),
+        (template, template, true),
+        ("", template, false),
+        // The template also matches /A/b.
+        (template, "match: [{key: path, prefix: /a/}],", false),
+    ] {
+        let found = found(&daily("own", own, 1000), &daily("general", general, 10));
+        assert_eq!(found.len(), usize::from(is_reported), "{own} and {general}: {found:?}");
+        assert!(found.iter().all(|text| text.ends_with("lower this limit, or raise that one")), "{found:?}");
+    }
+}
+
+#[test]
+fn lockout_hides_no_limit_because_logins_reset_it() {
+    let lockout = policy("logins", "", "FixedWindow, limit: 5, window: 24h, blockFor: 24h");
+    assert_eq!(found(&daily("own", "", 1000), &lockout), [""; 0]);
+}

@@ -48,12 +48,12 @@ fn unknown_fields_and_values_are_reported_and_the_rest_is_parsed() {
 }
 
 #[test]
-fn unknown_value_of_a_required_field_causes_no_other_error() {
+fn unknown_algorithm_does_not_pass_for_the_default() {
     let mut newer = limits();
     newer[0]["algorithm"] = json!("Calendar");
     let read = policy(json!({ "clusterRef": { "name": "edge" }, "limits": newer }));
     assert_eq!(read.unknown(), ["spec.limits[0].algorithm: \"Calendar\""]);
-    assert!(read.spec.limits.is_empty() && read.spec.cluster_ref.is_some());
+    assert!(!read.is_whole() && read.errors().is_empty() && read.spec.cluster_ref.is_some());
 }
 
 #[test]

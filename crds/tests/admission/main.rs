@@ -10,8 +10,9 @@ mod schema;
 mod settings;
 
 use kube::CustomResourceExt;
-use quorate_api::{parse_binding, parse_override, parse_policy};
+use quorate_api::{PolicyDocument, parse_binding, parse_override, parse_policy};
 use quorate_crds::{QuotaBinding, QuotaOverride, QuotaPolicy, RateLimitCluster};
+use quorate_limits::Policy;
 use quorate_limits::binding::Binding;
 use serde_json::{Value, json};
 
@@ -137,6 +138,18 @@ fn binding_means_the_same_with_the_defaults_of_the_schema_as_in_a_file() {
         let resource: QuotaBinding = serde_json::from_value(filled).unwrap();
         let from_file = parse_binding(object.to_string().as_bytes(), false).ok();
         assert_eq!(Binding::try_from(&resource).ok(), from_file, "{}", case.name);
+    }
+}
+
+#[test]
+fn policy_means_the_same_after_an_api_server_and_the_operator_as_in_a_file() {
+    let schema = schema_of::<QuotaPolicy>();
+    for case in policies().iter().filter(|case| case.refused.is_none() && case.refused_by_node.is_none()) {
+        let object = case.object("QuotaPolicy", NAMESPACE, &case.spec);
+        let filled = kube_cel::apply_defaults(&schema, &schema::without_nulls(&schema, &object));
+        let resource: QuotaPolicy = serde_json::from_value(filled).unwrap();
+        let sent = serde_json::to_vec(&PolicyDocument::from(&Policy::try_from(&resource).unwrap())).unwrap();
+        assert_eq!(parse_policy(&sent, false), parse_policy(object.to_string().as_bytes(), false), "{}", case.name);
     }
 }
 

@@ -83,3 +83,17 @@
   spec: {policyRef: {name: search}, match: [{key: client_id, exact: acme}], exempt: true, priority: -2147483649}
   refused: 'spec.priority'
   refusedByNode: 'spec.priority'
+- name: limit_without_a_name
+  spec: {policyRef: {name: search}, match: [{key: client_id, exact: acme}], limits: [{limit: 9}]}
+- name: two_limits_without_names
+  spec: {policyRef: {name: search}, match: [{key: client_id, exact: acme}], limits: [{limit: 9}, {limit: 1}]}
+  refused: 'spec.limits[1]: Duplicate value'
+  refusedByNode: '"default" is a duplicate'
+- name: block
+  spec: {policyRef: {name: search}, match: [{key: client_id, exact: acme}], limits: [{blockFor: 1h}]}
+  refused: 'blockFor cannot be changed by an override'
+  refusedByNode: 'blockFor cannot be changed by an override'
+- name: template
+  spec: {policyRef: {name: search}, match: [{key: path, template: '/a'}], exempt: true}
+  refused: 'template is not valid in an override'
+  refusedByNode: 'template is not valid in an override'

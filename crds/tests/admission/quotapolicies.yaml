@@ -46,8 +46,6 @@
   refusedByNode: 'has 130 bytes; give at most 128'
 - name: count_by_is_empty
   spec: {clusterRef: {name: edge}, countBy: [], limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}]}
-  refused: 'spec.countBy'
-  refusedByNode: 'spec.countBy: has 0 entries'
 - name: count_by_of_9_keys
   spec: {clusterRef: {name: edge}, countBy: [a, b, c, d, e, f, g, h, i], limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}]}
   refused: 'must have at most 8 items'
@@ -135,7 +133,7 @@
 - name: timeout_of_a_window
   spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1, window: 1s, holdTimeout: 1s}]}
   refused: 'holdTimeout is only valid for Concurrency'
-  refusedByNode: 'spec.limits[0].holdTimeout: is not valid for FixedWindow'
+  refusedByNode: 'spec.limits[0].holdTimeout: is only valid for Concurrency'
 - name: window_missing
   spec: {clusterRef: {name: edge}, limits: [{name: a, algorithm: FixedWindow, limit: 1}]}
   refused: 'window is missing'
@@ -704,3 +702,149 @@
   spec: {clusterRef: {name: edge}, limits: [{name: b, algorithm: Balance, limit: 0}], consistency: Leased, accounts: {}}
   refused: 'Leased cannot be combined with'
   refusedByNode: 'Leased cannot be combined with'
+- name: limits_without_names
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1m}], overrides: [{match: [{key: k, exact: v}], limits: [{limit: 9}]}]}
+- name: null_for_defaults
+  spec: {clusterRef: {name: edge}, countBy: null, limits: [{limit: 5, window: 1m, name: null, algorithm: null, blockFor: null}], overrides: [{match: [{key: k, exact: v}], limits: [{name: null, limit: 9, blockFor: null}]}]}
+- name: two_limits_without_names
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1m}, {limit: 9, window: 1h}]}
+  refused: 'spec.limits[1]: Duplicate value'
+  refusedByNode: 'give each limit its own name'
+- name: override_without_a_name_of_a_named_limit
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1m, name: a}], overrides: [{match: [{key: k, exact: v}], limits: [{limit: 9}]}]}
+  refused: 'is not a limit of this policy'
+  refusedByNode: 'is not a limit of this policy'
+- name: period_without_an_algorithm
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, period: Day}]}
+  refused: 'write algorithm: CalendarWindow'
+  refusedByNode: 'write algorithm: CalendarWindow'
+- name: burst_without_an_algorithm
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1m, burst: 9}]}
+  refused: 'write algorithm: TokenBucket'
+  refusedByNode: 'write algorithm: TokenBucket'
+- name: timeout_without_an_algorithm
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, holdTimeout: 1m}]}
+  refused: 'write algorithm: Concurrency'
+  refusedByNode: 'write algorithm: Concurrency'
+- name: count_by_is_empty_with_accounts
+  spec: {clusterRef: {name: edge}, countBy: [], limits: [{name: m, algorithm: CalendarWindow, limit: 5, period: Month}], accounts: {}}
+  refused: 'countBy: [] cannot be combined with accounts'
+  refusedByNode: 'countBy: [] cannot be combined with accounts'
+- name: blocks_at_their_bounds
+  spec: {clusterRef: {name: edge}, limits: [{name: a, limit: 5, window: 1ms, blockFor: 1ms}, {name: b, algorithm: FixedWindow, limit: 5, window: 24h, blockFor: 1d}, {name: c, algorithm: TokenBucket, limit: 5, window: 1w, blockFor: 168h}, {name: d, limit: 5, window: 52w, blockFor: 366d}, {name: e, limit: 5, window: 12h1d, blockFor: 1d12h}]}
+- name: block_of_0s_in_a_window_of_10m
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 0s}]}
+  refused: 'is shorter than window'
+  refusedByNode: 'is shorter than window'
+- name: block_of_1s1ms_in_a_window_of_1s2ms
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1s2ms, blockFor: 1s1ms}]}
+  refused: 'is shorter than window'
+  refusedByNode: 'is shorter than window'
+- name: block_of_23h_in_a_window_of_1d
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1d, blockFor: 23h}]}
+  refused: 'is shorter than window'
+  refusedByNode: 'is shorter than window'
+- name: block_of_1w_in_a_window_of_8d
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 8d, blockFor: 1w}]}
+  refused: 'is shorter than window'
+  refusedByNode: 'is shorter than window'
+- name: block_shorter_than_days_and_hours
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1d1h, blockFor: 1d}]}
+  refusedByNode: 'is shorter than window'
+  because: CEL cannot add days to other units
+- name: block_of_367_days
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1m, blockFor: 367d}]}
+  refused: 'is too long; give at most 8784h'
+  refusedByNode: 'is too long; give at most 8784h'
+- name: block_of_a_calendar_window
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, algorithm: CalendarWindow, period: Day, blockFor: 1d}]}
+  refused: 'blockFor is only valid for'
+  refusedByNode: 'blockFor is only valid for'
+- name: block_of_concurrency
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, algorithm: Concurrency, holdTimeout: 1m, blockFor: 1d}]}
+  refused: 'blockFor is only valid for'
+  refusedByNode: 'blockFor is only valid for'
+- name: block_with_a_unit
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 15m, unit: u}]}
+  refused: 'blockFor cannot be combined with unit'
+  refusedByNode: 'blockFor cannot be combined with unit'
+- name: block_with_leases
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 15m}], consistency: Leased}
+  refused: 'blockFor cannot be combined with consistency: Leased'
+  refusedByNode: 'blockFor cannot be combined with consistency: Leased'
+- name: block_with_overdraft
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 15m}], overdraft: Allow}
+  refused: 'blockFor cannot be combined with overdraft: Allow'
+  refusedByNode: 'blockFor cannot be combined with overdraft: Allow'
+- name: block_with_a_shared_counter
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 15m}], countBy: []}
+  refused: 'blockFor cannot be combined with countBy: []'
+  refusedByNode: 'blockFor cannot be combined with countBy: []'
+- name: block_with_accounts
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 15m}, {name: m, algorithm: CalendarWindow, limit: 5, period: Month}], accounts: {}}
+  refused: 'blockFor cannot be combined with accounts'
+  refusedByNode: 'blockFor cannot be combined with accounts'
+- name: block_in_an_override
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 15m}], overrides: [{match: [{key: k, exact: v}], limits: [{blockFor: 1h}]}]}
+  refused: 'blockFor cannot be changed by an override'
+  refusedByNode: 'blockFor cannot be changed by an override'
+- name: block_shorter_than_the_window_of_an_override
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 10m, blockFor: 15m}], overrides: [{match: [{key: k, exact: v}], limits: [{window: 16m}]}]}
+- name: templates
+  spec: {clusterRef: {name: edge}, match: [{key: k0, template: '/'}, {key: k1, template: '/**'}, {key: k2, template: '/Users/{user_id}/*/export'}, {key: k3, template: '//ä/a:b/**/'}], countBy: [], limits: [{limit: 5, window: 1m}]}
+- name: template_is_empty
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: ''}], limits: [{limit: 5, window: 1m}]}
+  refused: 'must start with /'
+  refusedByNode: 'must start with /'
+- name: template_is_relative
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: 'users/*'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'must start with /'
+  refusedByNode: 'must start with /'
+- name: template_of_257_bytes
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/ääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääääää'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'has more than 256 bytes'
+  refusedByNode: 'has more than 256 bytes'
+- name: template_with_a_query
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/a?b=c'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'must not contain ? or #'
+  refusedByNode: 'must not contain ? or #'
+- name: template_with_an_escape
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/a%20b'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'must not contain %'
+  refusedByNode: 'must not contain %'
+- name: template_with_a_colon
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/users/:id'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'write {id} instead of :id'
+  refusedByNode: 'write {id} instead of :id'
+- name: template_with_a_part_of_a_segment
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/files/*.pdf'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'uses * or braces wrongly'
+  refusedByNode: 'uses * or braces wrongly'
+- name: template_with_an_inner_rest
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/**/export'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'uses * or braces wrongly'
+  refusedByNode: 'uses * or braces wrongly'
+- name: template_with_a_named_rest
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/files/{path...}'}], limits: [{limit: 5, window: 1m}]}
+  refused: 'uses * or braces wrongly'
+  refusedByNode: 'uses * or braces wrongly'
+- name: template_and_prefix
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/a', prefix: /a}], limits: [{limit: 5, window: 1m}]}
+  refused: 'has more than one value'
+  refusedByNode: 'has more than one value'
+- name: template_is_negated
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/a', not: true}], limits: [{limit: 5, window: 1m}]}
+  refused: 'template cannot be combined with not'
+  refusedByNode: 'template cannot be combined with not'
+- name: template_key_is_counted
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/a'}], countBy: [user, path], limits: [{limit: 5, window: 1m}]}
+  refused: 'the key of a template cannot be in countBy'
+  refusedByNode: 'the key of a template cannot be in countBy'
+- name: template_with_accounts
+  spec: {clusterRef: {name: edge}, match: [{key: path, template: '/a'}], limits: [{name: m, algorithm: CalendarWindow, limit: 5, period: Month}], accounts: {}}
+  refused: 'template cannot be combined with accounts'
+  refusedByNode: 'template cannot be combined with accounts'
+- name: template_in_an_override
+  spec: {clusterRef: {name: edge}, limits: [{limit: 5, window: 1m}], overrides: [{match: [{key: path, template: '/a'}], exempt: true}]}
+  refused: 'template is not valid in an override'
+  refusedByNode: 'template is not valid in an override'

@@ -31,7 +31,7 @@ fn with_time_zones(schema: &Value) -> Value {
 }
 
 /// Removes nulls where the field is nullable or has a default, which then replaces the null.
-fn without_nulls(schema: &Value, value: &Value) -> Value {
+pub fn without_nulls(schema: &Value, value: &Value) -> Value {
     match value {
         Value::Array(items) => items.iter().map(|item| without_nulls(&schema["items"], item)).collect(),
         Value::Object(fields) => fields

@@ -83,7 +83,7 @@ fn invalid_limit_is_refused_with_its_field() {
         ),
         ("name: a, algorithm: FixedWindow, limit: 1, window: 1m, soft: true".to_owned(), "soft: is only valid for Cal"),
         (format!("{CREDIT}, window: 1h"), "window: is not valid for Balance"),
-        (format!("{CREDIT}, holdTimeout: 1h"), "holdTimeout: is not valid for Balance"),
+        (format!("{CREDIT}, holdTimeout: 1h"), "holdTimeout: is only valid for Concurrency"),
         (format!("{CREDIT}, period: Day"), "period: is only valid for CalendarWindow"),
         (format!("{CREDIT}, burst: 1"), "burst: is only valid for TokenBucket"),
     ] {

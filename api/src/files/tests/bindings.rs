@@ -167,6 +167,7 @@ fn policy_that_never_applies_is_reported_next_to_a_general_one_unless_it_is_mean
         ("match: [{key: host, exact: '[::1]:8443'}]", "without the port"),
         ("match: [{key: host, exact: shop.example}], countBy: [org]", r#"needs the key "org""#),
         ("match: [{key: org, prefix: a}], countBy: [org]", r#"needs the key "org""#),
+        ("match: [{key: uri, template: '/a/*'}], countBy: []", r#"needs the key "uri""#),
         ("match: [{key: route, exact: shop/r}], countBy: [org]", r#"needs the key "org""#),
     ] {
         assert_one(&misfits(fields), "shop/special counts none of its requests: it ");
