@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use quorate_api::account_warnings::{EDIT_WARNINGS_MAX, inline_account_warnings};
+use quorate_api::account_warnings::EDIT_WARNINGS_MAX;
 use quorate_api::spec::{Algorithm, Enforcement, LimitSpec};
-use quorate_api::{BindingWarning, MistakeEffect};
+use quorate_api::{BindingWarning, MistakeEffect, inline_mistakes};
 use quorate_crds::{FieldError, QuotaPolicy, QuotaPolicySpec, StatusWarning, WarningReason};
 use quorate_limits::Policy;
 
@@ -26,8 +26,8 @@ pub fn likely_mistake(mistake: &FieldError) -> StatusWarning {
 pub fn policy_warnings(resource: &QuotaPolicy) -> Vec<StatusWarning> {
     let spec: &QuotaPolicySpec = &resource.spec;
     let mut mistakes = quorate_api::warnings(spec);
-    if spec.accounts.is_some() && !spec.overrides.is_empty() {
-        mistakes.extend(Policy::try_from(resource).iter().flat_map(inline_account_warnings));
+    if !spec.overrides.is_empty() {
+        mistakes.extend(Policy::try_from(resource).iter().flat_map(inline_mistakes));
     }
     let has_slots = spec.limits.iter().any(|limit| limit.algorithm == Algorithm::Concurrency);
     let slots = has_slots.then(|| StatusWarning::new(WarningReason::SlotsNeedReservations, SLOTS_WARNING));
@@ -84,6 +84,7 @@ pub fn limits_text(spec: &QuotaPolicySpec) -> String {
         count => notes.push(format!("{count} overrides")),
     }
     notes.extend(spec.accounts.as_ref().map(|_| "accounts".to_owned()));
+    notes.extend(spec.count_by.is_empty().then(|| "shared".to_owned()));
     match spec.enforcement {
         Enforcement::Enforce => {}
         Enforcement::Shadow => notes.push("shadow".to_owned()),
@@ -116,6 +117,9 @@ fn limit_text(limit: &LimitSpec) -> String {
     }
     if let Some(day) = limit.starts_on.filter(|day| *day != 1) {
         let _ = write!(text, " from day {day}");
+    }
+    if let Some(time) = limit.block_for {
+        let _ = write!(text, " block {time}");
     }
     if limit.soft {
         text += " soft";

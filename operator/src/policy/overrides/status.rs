@@ -4,7 +4,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use quorate_api::Hidden;
-use quorate_api::account_warnings::override_account_warnings;
+use quorate_api::override_mistakes;
 use quorate_crds::conditions::{Finding, STALLED_AT_ONCE, continue_kstatus, set_condition};
 use quorate_crds::{ConditionStatus, ConditionType, QuotaOverrideStatus, Reason, StatusWarning, WarningReason};
 use quorate_limits::Policy;
@@ -52,10 +52,10 @@ pub fn changed_override_status(
     let mut findings = findings(state);
     if findings[0].status == True {
         status.warnings.extend(texts.and_then(|texts| texts.warning));
-        if let Some(policy) = policy.filter(|policy| policy.options.accounts.is_some())
+        if let Some(policy) = policy
             && let Some(definition) = summary.content.as_ref().ok().and_then(OverrideContent::definition)
         {
-            status.warnings.extend(override_account_warnings(&definition, policy).iter().map(likely_mistake));
+            status.warnings.extend(override_mistakes(&definition, policy).iter().map(likely_mistake));
         }
         if let OverrideState::Hidden(Hidden { is_always: false, message }) = state {
             status.warnings.push(StatusWarning::new(WarningReason::PartlyHidden, &format!("the override {message}")));

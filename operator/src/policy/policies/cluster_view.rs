@@ -14,6 +14,8 @@ const CLIENT_QUOTAS_SINCE: [u64; 2] = [0, 3];
 const ACCOUNTS_SINCE: [u64; 2] = [0, 4];
 /// The first version whose nodes know `overflowTo` and `grace`.
 const INVOICES_SINCE: [u64; 2] = [0, 5];
+/// The first version whose nodes know `blockFor`, `template` and an empty `countBy`.
+const LOCKOUTS_SINCE: [u64; 2] = [0, 6];
 /// The first version whose nodes know `"prune":false`.
 const SINGLE_POLICIES_SINCE: [u64; 2] = [0, 3];
 
@@ -83,6 +85,11 @@ impl ClusterView {
     /// The version of a live member that keeps the cluster below the feature level `INVOICES`.
     pub fn version_without_invoices(&self) -> Option<&str> {
         self.version_before(INVOICES_SINCE)
+    }
+
+    /// The version of a live member that keeps the cluster below the feature level `EVERYDAY`.
+    pub fn version_without_lockouts(&self) -> Option<&str> {
+        self.version_before(LOCKOUTS_SINCE)
     }
 
     fn version_before(&self, first: [u64; 2]) -> Option<&str> {

@@ -7,7 +7,7 @@ use quorate_api::spec::PolicyDocument;
 use quorate_limits::{Policy, PolicyName, PolicyOptions};
 
 /// The encoded size of all policies that are kept whole. A namespace may take half of what the others leave free, which is
-/// enough for a cluster's maximum of usual policies. Of further policies only the limits are kept.
+/// enough for a cluster's maximum of usual policies. Of further policies only the limits and `countBy` are kept.
 const WHOLE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Clone, Debug, Default)]
@@ -33,8 +33,7 @@ impl Outlines {
             let mut options = PolicyOptions { consistency: policy.options.consistency, ..PolicyOptions::default() };
             // Whether an edit retires accounts depends on these.
             (options.accounts, options.keep_use_ns) = (policy.options.accounts.take(), policy.options.keep_use_ns);
-            let count_by = if options.accounts.is_some() { policy.count_by } else { Vec::new() };
-            policy = Policy { matches: Vec::new(), count_by, overrides: Vec::new(), options, ..policy };
+            policy = Policy { matches: Vec::new(), overrides: Vec::new(), options, ..policy };
         }
         self.policies.insert(policy.name.clone(), (Arc::new(policy), bytes));
     }
@@ -56,7 +55,7 @@ impl Outlines {
         }
     }
 
-    /// A policy with the limits of this one, and all that identifies its accounts; its other parts may be missing.
+    /// A policy with the limits and `countBy` of this one, and all that identifies its accounts; its other parts may be missing.
     pub fn limits_of(&self, name: &PolicyName) -> Option<&Arc<Policy>> {
         self.policies.get(name).map(|(policy, _)| policy)
     }
@@ -87,6 +86,7 @@ mod tests {
         outlines.add(large("b/p"));
         let (last, other) = (outlines.limits_of(&name("a/p9")).unwrap(), outlines.limits_of(&name("b/p")).unwrap());
         assert_eq!((last.limits.len(), last.overrides.len(), other.overrides.len()), (16, 0, 256));
+        assert_eq!(last.count_by, other.count_by, "an empty list would mean one counter for everybody");
         assert!(outlines.whole().all(|policy| policy.overrides.len() == 256));
         (0..10).for_each(|number| outlines.remove(&name(&format!("a/p{number}"))));
         outlines.remove(&name("b/p"));

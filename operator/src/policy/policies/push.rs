@@ -9,7 +9,7 @@ use hyper::StatusCode;
 use k8s_openapi::api::core::v1::ObjectReference;
 use quorate_api::http::{Fault, PolicyChanged, PolicySet, policy_ref};
 use quorate_crds::{Reason, WarningReason};
-use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, INVOICES};
+use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, EVERYDAY, INVOICES};
 use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
@@ -134,7 +134,8 @@ impl PolicyPusher {
         for (name, change) in changes {
             let Change::Put(_, Fingerprint { digest, feature_level, .. }) = change else { continue };
             let (older, needs) = match *feature_level {
-                INVOICES.. => (view.version_without_invoices(), "overflowTo and grace need 0.5"),
+                EVERYDAY.. => (view.version_without_lockouts(), "blockFor, template and countBy: [] need 0.6"),
+                INVOICES => (view.version_without_invoices(), "overflowTo and grace need 0.5"),
                 ACCOUNTS => {
                     (view.version_without_accounts(), "keepUseFor, accounts, Balance, unit, soft and priority need 0.4")
                 }

@@ -19,6 +19,7 @@ fn value_text(value: &ValueMatch) -> String {
         ValueMatch::Exact(value) => value.clone(),
         ValueMatch::Prefix(prefix) => format!("{prefix}*"),
         ValueMatch::Suffix(suffix) => format!("*{suffix}"),
+        ValueMatch::Template(template) => template.as_str().to_owned(),
         ValueMatch::Any => "*".to_owned(),
         ValueMatch::In(values) => values.join("|"),
         ValueMatch::Cidr(networks) => networks.iter().map(ToString::to_string).collect::<Vec<_>>().join("|"),

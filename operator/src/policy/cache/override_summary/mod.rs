@@ -112,7 +112,11 @@ fn keep_first_value(condition: &mut ValueMatch) {
         ValueMatch::In(values) => values.truncate(1),
         ValueMatch::Cidr(networks) => networks.truncate(1),
         ValueMatch::Not(other) => keep_first_value(other),
-        ValueMatch::Exact(_) | ValueMatch::Prefix(_) | ValueMatch::Suffix(_) | ValueMatch::Any => {}
+        ValueMatch::Exact(_)
+        | ValueMatch::Prefix(_)
+        | ValueMatch::Suffix(_)
+        | ValueMatch::Any
+        | ValueMatch::Template(_) => {}
     }
 }
 

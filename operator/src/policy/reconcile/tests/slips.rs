@@ -237,3 +237,45 @@ async fn accounts_wait_for_all_members_and_keep_the_default_of_keep_use_for() {
     let spec = scene.kubernetes.policy_spec("shop/p");
     assert_eq!((&spec["limits"], &spec["accounts"], spec.get("keepUseFor")), (&credit, &json!({}), None));
 }
+
+#[tokio::test]
+async fn lockouts_templates_and_shared_counters_wait_for_all_members() {
+    let lockout = json!([{ "name": "a", "algorithm": "FixedWindow", "limit": 5, "window": "1m", "blockFor": "15m" }]);
+    let template = json!([{ "key": "path", "template": "/users/{id}" }]);
+    for (field, value, shown) in
+        [("limits", lockout, "5/1m block 15m"), ("match", template, ""), ("countBy", json!([]), "(shared)")]
+    {
+        let mut scene = PolicyScene::enforcing(&[("shop/p", 1)]).await;
+        scene.kubernetes.set_versions(["0.6.0", "0.5.0", "0.6.0"]);
+        let before = scene.kubernetes.policy_spec("shop/p");
+        apply(&scene.kubernetes, "shop/p", "edge", 2);
+        scene.kubernetes.change(&path("shop/p"), &json!({ "spec": { field: value } }));
+        assert!(scene.reconcile().await);
+        let message = scene.message("shop/p");
+        assert!(message.contains("0.5.0, and blockFor, template and countBy: [] need 0.6; raise"), "{message}");
+        assert_eq!(scene.kubernetes.policy_spec("shop/p"), before);
+        scene.kubernetes.set_versions(["0.6.0"; 3]);
+        assert!(scene.reconcile().await);
+        assert_eq!(scene.kubernetes.policy_spec("shop/p")[field], value);
+        let limits = scene.kubernetes.get(&path("shop/p")).unwrap()["status"]["limits"].to_string();
+        assert!(limits.contains(shown), "{limits}");
+    }
+}
+
+#[tokio::test]
+async fn short_policy_reaches_older_members_with_its_defaults() {
+    let mut scene = PolicyScene::enforcing(&[("shop/p", 1)]).await;
+    scene.kubernetes.set_versions(["0.5.0"; 3]);
+    apply(&scene.kubernetes, "shop/p", "edge", 2);
+    let inline = json!({ "match": [{ "key": "path", "exact": "/a" }], "limits": [{ "limit": 1 }] });
+    let spec = json!({ "limits": [{ "limit": 5, "window": "1m" }], "overrides": [inline] });
+    scene.kubernetes.change(&path("shop/p"), &json!({ "spec": spec }));
+    assert!(scene.reconcile().await);
+    let sent = scene.kubernetes.policy_spec("shop/p");
+    assert_eq!(
+        sent["limits"],
+        json!([{ "name": "default", "algorithm": "SlidingWindow", "limit": 5, "window": "1m" }])
+    );
+    assert_eq!(sent["overrides"][0]["limits"], json!([{ "name": "default", "limit": 1 }]));
+    assert!(scene.message("shop/p").contains(r#""path" is not in countBy"#), "{}", scene.message("shop/p"));
+}
