@@ -55,6 +55,7 @@ impl DefaultLimit {
             calendar: None,
             soft: false,
             unit: None,
+            block_ns: 0,
         };
         Policy {
             name: PolicyName { namespace: "quorate".to_owned(), name: name.to_owned() },

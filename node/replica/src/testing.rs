@@ -31,6 +31,7 @@ pub fn policy(name: &str, limits: &[(&str, u64, u64)]) -> Policy {
         calendar: None,
         soft: false,
         unit: None,
+        block_ns: 0,
     };
     Policy {
         name: PolicyName { namespace: "test".to_owned(), name: name.to_owned() },
@@ -56,6 +57,8 @@ pub fn admits(remaining: u64, reset_millis: u64) -> LimitState {
         total: quorate_limits::Total::Unknown,
         is_late: false,
         overflow: None,
+        blocked_seconds: 0,
+        next_hit_seconds: 0,
     }
 }
 
@@ -72,6 +75,8 @@ pub fn exceeded(remaining: u64, retry_millis: Option<u64>) -> LimitState {
         total: quorate_limits::Total::Unknown,
         is_late: false,
         overflow: None,
+        blocked_seconds: 0,
+        next_hit_seconds: 0,
     }
 }
 

@@ -116,7 +116,7 @@ impl<P: Platform> Limiter<P> {
         self.waiters.close();
     }
 
-    /// Number of requests to this node that wait for a lock, and for a reservation.
+    /// Number of requests to this node that wait for a lock, and for a limit: reservations and checks.
     pub fn waiting_clients(&self) -> (usize, usize) {
         self.waiters.len()
     }

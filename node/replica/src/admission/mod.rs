@@ -26,7 +26,8 @@ mod wait;
 use std::time::Duration;
 
 pub use decide::{
-    AdjustRequest, AttemptOptions, AttemptResult, AttemptVerdict, CombinedCheck, ReportVerdict, Reservation,
+    AdjustRequest, AttemptOptions, AttemptResult, AttemptVerdict, CombinedCheck, LimitName, PolicySelector,
+    ReportVerdict, Reservation, ResetLimits, ResetRefusal,
 };
 pub use limiter::Limiter;
 pub use pipeline::Courier;

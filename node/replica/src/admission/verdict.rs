@@ -12,6 +12,7 @@ use quorate_limits::{
 };
 use quorate_node_platform::{Platform, long_work};
 
+use super::nanos;
 use super::usage::{Usage, is_nearly_used};
 
 /// How fresh a check must be.
@@ -34,6 +35,7 @@ pub struct Verdict {
     decision: Decision,
     /// What the first answer has said about the limits, if the request is a repetition. Nothing is matched then.
     labels: Option<Arc<[LabelAndLimit]>>,
+    is_unmatched: bool,
 }
 
 /// A stored label, and its limit if that has not changed since.
@@ -78,6 +80,10 @@ pub struct LimitReport<'a> {
     /// The time until the same request would pass this limit; `None` if it never will.
     pub retry: Option<Duration>,
     pub exceeded: bool,
+    /// The time until the client's block ends, rounded up to seconds.
+    pub blocked: Option<Duration>,
+    /// See [`LimitState::next_hit_seconds`].
+    pub next_hit: Option<Duration>,
     /// Whether the policy is in shadow mode: it reports, but never denies.
     pub shadow: bool,
     /// Whether the limit only counts, and denies nothing.
@@ -93,6 +99,7 @@ pub struct LimitReport<'a> {
 impl<'a> LimitReport<'a> {
     #[inline]
     fn new(policy: &'a PolicyName, name: &'a str, limit: u64, window_ns: u64, state: &LimitState) -> Self {
+        let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
         Self {
             descriptor: 0,
             policy,
@@ -105,6 +112,8 @@ impl<'a> LimitReport<'a> {
             reset_at: state.reset_at(),
             retry: (state.retry_ns != u64::MAX).then(|| Duration::from_nanos(state.retry_ns)),
             exceeded: state.exceeded,
+            blocked: seconds(state.blocked_seconds),
+            next_hit: seconds(state.next_hit_seconds),
             shadow: false,
             soft: false,
             unit: None,
@@ -132,6 +141,10 @@ impl<'a> LimitReport<'a> {
         self.window.is_zero() && self.total != Total::Unknown
     }
 
+    pub fn is_slots(&self) -> bool {
+        self.window.is_zero() && !self.is_balance()
+    }
+
     /// See [`Total::OfAccount::is_skipped`].
     pub fn is_skipped(&self) -> bool {
         matches!(self.total, Total::OfAccount { is_skipped: true, .. })
@@ -151,7 +164,28 @@ impl<'a> LimitReport<'a> {
 impl Verdict {
     #[inline]
     pub fn new(rules: Arc<Rules>, matched: Matched, decision: Decision) -> Self {
-        Self { admitted: decision.admitted, revision: rules.revision(), rules, matched, decision, labels: None }
+        let is_unmatched = matched.charges.is_empty();
+        Self {
+            admitted: decision.admitted,
+            revision: rules.revision(),
+            rules,
+            matched,
+            decision,
+            labels: None,
+            is_unmatched,
+        }
+    }
+
+    /// Whether no policy matches the request. One that exempts it, only reports or is a fallback does match.
+    #[inline]
+    pub fn is_unmatched(&self) -> bool {
+        self.is_unmatched
+    }
+
+    /// The repetition of an admitted request whose limits are no longer known.
+    pub(super) fn repeated_without_limits(rules: Arc<Rules>) -> Self {
+        let decision = Decision { admitted: true, limits: SmallVec::new() };
+        Self { is_unmatched: false, ..Self::new(rules, Matched::default(), decision) }
     }
 
     /// Labels do not store a limit's unit, whether it is soft, or how fast it refills. So these are taken from what the request
@@ -166,22 +200,21 @@ impl Verdict {
             let same = limits.iter().find(|(policy, it)| (*policy, &*it.name, it.capacity(), it.window_ns) == stored);
             same.map(|(_, limit)| limit.clone())
         };
+        let is_unmatched = labels.is_empty() && matched.charges.is_empty();
         let labels = labels.iter().map(|label| (label.clone(), present(label))).collect();
         Self {
             revision: attempted.revision,
             labels: Some(labels),
+            is_unmatched,
             ..Self::new(rules, Matched::default(), attempted.decision)
         }
     }
 
-    /// Of the limits that refill and deny the request, the one that does so for the longest time: its queue, and that time.
-    /// `None` if there is none, or if one of them never admits the request.
-    pub(super) fn refill(&self) -> Option<(QueueKey, Duration)> {
-        let counters = queue_keys(&self.matched);
-        let denying =
-            counters.zip(self.limits()).filter(|(_, limit)| limit.exceeded && !limit.shadow && !limit.window.is_zero());
-        let (counter, limit) = denying.max_by_key(|(_, limit)| limit.wait())?;
-        Some((counter, limit.retry?))
+    /// Lowers `retry` to `longest` for the limits at whose position `chosen` is true.
+    pub(super) fn shorten_waits(&mut self, chosen: &[bool], longest: Duration) {
+        for (state, _) in self.decision.limits.iter_mut().zip(chosen).filter(|(_, is_chosen)| **is_chosen) {
+            state.retry_ns = state.retry_ns.min(nanos(longest));
+        }
     }
 
     /// Turns a read into the denial of a request whose wait has ended behind others. `None` if the queue's limit is gone.
@@ -202,6 +235,9 @@ impl Verdict {
 
     /// Counts the request for its client.
     pub(super) fn note<P: Platform>(&self, usage: &Usage<P>, request: &Request) {
+        if self.is_unmatched && self.labels.is_none() {
+            usage.note_unmatched(request);
+        }
         self.visit_limits(|| usage.note(&self.rules, request, &self.matched, &self.decision));
     }
 
@@ -232,8 +268,8 @@ impl Verdict {
         unused
     }
 
-    pub(super) fn charges(&self) -> &[Charge] {
-        &self.matched.charges
+    pub(super) fn matched(&self) -> &Matched {
+        &self.matched
     }
 
     /// The rules on which it is based.
@@ -371,6 +407,8 @@ pub enum UnavailableReason {
     NotJoined,
     #[error("this node was removed from its cluster; stop it, or restart it to let it join again as a new node")]
     Removed,
+    #[error("this node is stopping, so no request can wait here; nothing was charged, send it to another node")]
+    Stopping,
     #[error("the policies of this node's files are not in force yet; it has just started, or has no leader")]
     AwaitsPolicies,
     #[error("no decision in time; the cluster may be without a leader")]
@@ -409,6 +447,7 @@ impl UnavailableReason {
             Self::Deadline | Self::OutcomeLost | Self::Interrupted | Self::Internal => true,
             Self::NotJoined
             | Self::Removed
+            | Self::Stopping
             | Self::AwaitsPolicies
             | Self::NoDate
             | Self::Overloaded

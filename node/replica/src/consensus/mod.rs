@@ -21,6 +21,7 @@ mod membership_change;
 mod network;
 mod pauses;
 mod raft_requests;
+mod reads;
 mod receiver;
 mod roles;
 mod snapshot_schedule;
@@ -47,7 +48,7 @@ use openraft::impls::ProgressResponder;
 use openraft::{Config, Raft, ReadPolicy, SnapshotPolicy};
 use openraft_rt::{AsyncRuntime as _, Instant as _, Select2};
 pub use pauses::Paused;
-use quorate_limits::{Batch, Command, EncodedBatch, Outcome, PartOutcome};
+use quorate_limits::{Batch, Command, EncodedBatch, Outcome, PartOutcome, ReservationCommand};
 pub(crate) use state::{APPLY_SECONDS, SNAPSHOT_SECONDS};
 pub use state::{Changes, State, StateObserver};
 pub use stored::{StoredEntry, decode_entry, decode_snapshot, replay, store_snapshot};
@@ -360,8 +361,10 @@ impl<P: Platform> Consensus<P> {
     pub async fn read(&self, commands: &[Command]) -> Result<(Vec<Outcome>, u64), NotLeader> {
         let index = self.barrier().await?;
         let now = self.clock.now();
-        let evaluate =
-            || self.state.read_complete(|state| commands.iter().map(|command| state.evaluate(now, command)).collect());
+        let evaluate = || {
+            self.state
+                .read_complete(|state| commands.iter().map(|command| reads::evaluate(state, now, command)).collect())
+        };
         let outcomes = if is_long_read(commands) { long_work(evaluate) } else { evaluate() };
         // Only a follower installs a snapshot.
         Ok((outcomes.ok_or_else(|| self.not_leader())?, index))
@@ -470,6 +473,9 @@ impl<P: Platform> Consensus<P> {
 fn is_long_read(commands: &[Command]) -> bool {
     let items = |command: &Command| match command {
         Command::Decide { charges, .. } => charges.iter().map(|charge| charge.counters.len()).sum(),
+        Command::Reservation(ReservationCommand::Attempt(it) | ReservationCommand::WaitingAttempt(it)) => {
+            it.charges.iter().map(|charge| charge.counters.len()).sum()
+        }
         // The longest list.
         _ => 1000,
     };

@@ -69,6 +69,7 @@ impl<P: Platform> Node<P> {
             Kind::Read => self.read(envelope.from, body).await,
             Kind::Status => Ok(encode(&self.own_status())),
             Kind::Clock => Ok(encode(&Date(P::wall_clock()))),
+            Kind::Traffic => Ok(encode(&self.limiter.usage.traffic())),
             Kind::Usage => {
                 let policy: Option<PolicyName> = decode(&body).map_err(Refusal::malformed)?;
                 Ok(long_work(|| encode(&self.limiter.usage(policy.as_ref()))))

@@ -1,27 +1,20 @@
 //! Requests that are charged once however often they are sent, partly if necessary, or only for a while.
 
 use std::mem;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future;
-use openraft_rt::Instant as _;
-use quorate_limits::feature_level::{ACCOUNTS, RESERVATIONS};
+use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, RESERVATIONS};
 use quorate_limits::{
-    Attempt, Attempted, Command, Costs, Decision, LiveReservation, Matched, Outcome, Request, RequestKey,
-    ReservationCommand, ReservationId, ReservationOutcome, Reserve, Rules, SmallVec,
+    Attempt, Attempted, Command, LiveReservation, Outcome, Request, RequestKey, ReservationCommand, ReservationId,
+    ReservationOutcome, Reserve, SmallVec,
 };
 use quorate_node_platform::Platform;
 
-use super::evaluation::{Action, Evaluated};
-use crate::admission::verdict::queue_keys;
-use crate::admission::wait::{Awaited, QueuePosition, WaitingClient};
-use crate::admission::{Consistency, Limiter, Unavailable, UnavailableReason, Verdict, nanos};
-
-/// How often the first request that waits for a limit looks whether hits were given back: once in this time for so many counters.
-const FREED_PAUSE: Duration = Duration::from_millis(100);
-const FREED_COUNTERS: usize = 64;
+use super::action::{Action, Operation, Patience};
+use super::round::Evaluated;
+use super::waiting::Waiter;
+use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict, nanos};
 
 /// What an attempt asks for, in addition to the request itself.
 #[derive(Clone, Debug, Default)]
@@ -67,178 +60,90 @@ impl<P: Platform> Limiter<P> {
         self.consensus.state().read(|state| state.live_reservations(now, max))
     }
 
-    /// For each limit of a verdict: whether it would admit the request if its open reservations were given back, as far as this
-    /// node knows.
-    pub fn fit_without_reservations(&self, verdict: &Verdict) -> Vec<bool> {
-        let now = self.consensus.clock().now();
-        self.consensus.state().read(|state| state.fit_without_reservations(now, verdict.charges()))
-    }
-
     /// Decides a request with options.
     ///
     /// # Errors
     /// When there is no decision within `deadline`, after waiting. With a key, the same request again is charged only
     /// once.
     pub async fn attempt(&self, request: &Request, options: AttemptOptions, deadline: Duration) -> AttemptResult {
-        let action: fn(&Attempt) -> Action<'_> = if options.is_patient {
-            |attempt| Action::PatientAttempt(attempt)
-        } else {
-            |attempt| Action::Attempt(attempt)
-        };
-        self.attempt_as(action, request, options, deadline).await
+        let wait = options.reservation.as_ref().map_or(Duration::ZERO, |reservation| reservation.wait);
+        self.attempt_within(request, options, wait, deadline).await
     }
 
-    /// `action` says how the attempt is sent, unless it may wait.
-    pub(super) async fn attempt_as(
+    /// Decides a check that may `wait` for its turn, in the same queues as reservations. It never waits for slots.
+    ///
+    /// # Errors
+    /// As for [`attempt`](Self::attempt), and when a member runs an older release.
+    pub async fn check_and_wait(
         &self,
-        action: fn(&Attempt) -> Action<'_>,
         request: &Request,
         options: AttemptOptions,
+        wait: Duration,
         deadline: Duration,
     ) -> AttemptResult {
+        self.check_joined(&self.consensus.state().rules())?;
+        if !wait.is_zero() && !self.reaches(EVERYDAY).await {
+            return Err(UnavailableReason::OlderMembers.into());
+        }
+        self.attempt_within(request, options, wait, deadline).await
+    }
+
+    async fn attempt_within(
+        &self,
+        request: &Request,
+        options: AttemptOptions,
+        wait: Duration,
+        deadline: Duration,
+    ) -> AttemptResult {
+        let reserves = options.reservation.is_some();
+        let patience = if options.is_patient || reserves { Patience::WholeDeadline } else { Patience::UntilOutage };
+        let Some(attempt) = self.new_attempt(request, options).await? else {
+            return Ok(Err(ReservationOutcome::NotYet));
+        };
+        let mut answer = if wait.is_zero() {
+            self.attempt_once(request, Action::new(Operation::Attempt(&attempt), patience), deadline).await?
+        } else {
+            Box::pin(Waiter::new(self, request, &attempt, wait).run(patience, deadline)).await?
+        };
+        if let Ok(AttemptVerdict { verdict, .. }) = &mut answer {
+            verdict.note(&self.usage, request);
+            if !verdict.admitted && (reserves || !wait.is_zero()) {
+                Box::pin(self.expect_settlements(verdict, attempt.partial)).await;
+            }
+        }
+        Ok(answer)
+    }
+
+    /// An attempt that has yet to be matched. `None` if a member is too old for attempts.
+    pub(super) async fn new_attempt(
+        &self,
+        request: &Request,
+        options: AttemptOptions,
+    ) -> Result<Option<Attempt>, UnavailableReason> {
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
         if !self.reaches(RESERVATIONS).await {
-            return Ok(Err(ReservationOutcome::NotYet));
+            return Ok(None);
         }
         let AttemptOptions { is_partial: partial, key, reservation, .. } = options;
-        let reserve = reservation.as_ref().map(|Reservation { ttl, slots, wait, .. }| Reserve {
+        let reserve = reservation.as_ref().map(|Reservation { ttl, slots, .. }| Reserve {
             reservation: ReservationId(rules.id_in(&request.domain, P::random())),
             ttl_ns: nanos(*ttl),
             slots: *slots,
-            wait_ns: nanos(*wait),
+            wait_ns: 0,
         });
         let owner = reservation.and_then(|reservation| reservation.owner);
-        let attempt = Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve, owner };
-        let answer = match reserve.filter(|reserve| reserve.wait_ns > 0) {
-            None => self.attempt_once(request, action(&attempt), deadline, &mut None).await,
-            Some(reserve) => self.attempt_and_wait(request, attempt, reserve, deadline).await,
-        };
-        if let Ok(Ok(AttemptVerdict { verdict, .. })) = &answer {
-            verdict.note(&self.usage, request);
-        }
-        answer
+        Ok(Some(Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve, owner }))
     }
 
-    /// Sends an attempt again whenever it may be admitted: when the cluster calls it for its slots, or when it is the first
-    /// of this node that waits for a limit, and that has refilled. When its wait ends, it is sent a last time, unless
-    /// others are still in front of it.
-    async fn attempt_and_wait(
-        &self,
-        request: &Request,
-        mut attempt: Attempt,
-        reserve: Reserve,
-        deadline: Duration,
-    ) -> AttemptResult {
-        let (began, id) = (P::now(), reserve.reservation);
-        let left = || (began + Duration::from_nanos(reserve.wait_ns)).saturating_duration_since(P::now());
-        let called = self.waiters.call(id);
-        let awaited = Awaited::Slots { reservation: id, place: attempt.key.map_or(id.0, |key| key.id) };
-        let (mut client, mut place) =
-            (Some(self.waiting_client(awaited)), self.place_behind_others(request, &attempt, left()));
-        loop {
-            if let Some(place) = place.as_mut().filter(|place| !place.is_first()) {
-                let span = if self.waiters.is_closed() { Duration::ZERO } else { left() };
-                P::timeout(span, future::select(pin!(called.notified()), pin!(place.become_first()))).await;
-                if !place.is_first()
-                    && !self.is_answered(&attempt)
-                    && let Some(verdict) = self.read(request, deadline).await?.behind_others(place.key)
-                {
-                    return Ok(Ok(AttemptVerdict { verdict, hits: 0, reservation: None, is_queued: false }));
-                }
-            }
-            attempt.reserve = Some(Reserve { wait_ns: nanos(left()), ..reserve });
-            let (rules, waited) = (self.consensus.state().rules(), P::now().saturating_duration_since(began));
-            let mut answer = self.attempt_once(request, Action::Attempt(&attempt), deadline, &mut client).await?;
-            let Ok(AttemptVerdict { verdict, reservation, is_queued, .. }) = &mut answer else { return Ok(answer) };
-            // The client counts from the moment at which it sent the request.
-            *reservation = reservation.map(|(id, ttl)| (id, ttl + waited));
-            let refill = verdict.refill().filter(|(_, retry)| *retry < left());
-            let again = if *is_queued { Some(left()) } else { refill.map(|(_, retry)| retry) };
-            let Some(again) = again.filter(|again| !again.is_zero() && !self.waiters.is_closed()) else {
-                if let Some(client) = &mut client {
-                    client.gives_up = !verdict.admitted;
-                }
-                return Ok(answer);
-            };
-            place =
-                refill.map(|(key, _)| place.filter(|place| place.key == key).unwrap_or_else(|| self.turns.join(key)));
-            if place.as_ref().is_none_or(QueuePosition::is_first) {
-                let freed = self.until_freed(request, &attempt, place.is_some());
-                let changes = future::select(Box::pin(self.matches_anew(request, rules)), Box::pin(freed));
-                P::timeout(again, future::select(pin!(called.notified()), changes)).await;
-            }
-        }
-    }
-
-    /// A place behind the requests that wait for a limit of this one. `None` if there are none, if it has its answer already,
-    /// or if it will be denied whatever they get.
-    fn place_behind_others(&self, request: &Request, attempt: &Attempt, wait: Duration) -> Option<QueuePosition> {
-        let rules = self.consensus.state().rules();
-        let matched = self.matched(&rules, request);
-        let key = self.turns.find(&matched)?;
-        let denial =
-            self.own_denial(&matched).filter(|_| !attempt.partial).map(|denial| Verdict::new(rules, matched, denial));
-        let denies_longer = |verdict: Verdict| {
-            verdict.limits().any(|limit| {
-                limit.exceeded
-                    && !limit.shadow
-                    && limit.retry.is_none_or(|retry| retry >= wait && !limit.window.is_zero())
-            })
-        };
-        (!self.is_answered(attempt) && !denial.is_some_and(denies_longer)).then(|| self.turns.join(key))
-    }
-
-    fn is_answered(&self, attempt: &Attempt) -> bool {
-        attempt.key.is_some_and(|key| self.consensus.state().read(|state| state.is_answered(key)))
-    }
-
-    /// The state of a request's limits.
-    async fn read(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        let mut read = Request { hits: 0, ..request.clone() };
-        read.descriptors.iter_mut().for_each(|descriptor| descriptor.costs = Costs::default());
-        self.check(&read, Consistency::Local, deadline).await
-    }
-
-    /// Waits until this node's own state has room for a request that `waits_for_hits`, because others have given some back.
-    async fn until_freed(&self, request: &Request, attempt: &Attempt, waits_for_hits: bool) {
-        if !waits_for_hits {
-            return future::pending().await;
-        }
-        let hits = if attempt.partial { 1 } else { request.hits };
-        let matched = self.matched(&self.consensus.state().rules(), &Request { hits, ..request.clone() });
-        let pauses = u32::try_from(queue_keys(&matched).count().div_ceil(FREED_COUNTERS)).unwrap_or(u32::MAX);
-        loop {
-            P::sleep(FREED_PAUSE * pauses.max(1)).await;
-            if self.own_denial(&matched).is_none() {
-                return;
-            }
-        }
-    }
-
-    /// Waits until other policies or overrides apply to a request than these.
-    async fn matches_anew(&self, request: &Request, mut rules: Arc<Rules>) {
-        let terms = |rules: &Rules| {
-            let matched = rules.match_request(request);
-            let limits =
-                matched.charges.iter().map(|charge| (charge.resolved.overridden, rules.limits(charge).into_owned()));
-            (matched.revision, limits.collect::<Vec<_>>())
-        };
-        let before = terms(&rules);
-        while terms(&rules) == before {
-            rules = self.consensus.state().rules_other_than(&rules).await;
-        }
-    }
-
-    async fn attempt_once(
+    pub(super) async fn attempt_once(
         &self,
         request: &Request,
         action: Action<'_>,
         deadline: Duration,
-        client: &mut Option<WaitingClient<P>>,
     ) -> AttemptResult {
         let to_verdict = |evaluated: Evaluated<'_>| self.to_attempt_verdict(request, evaluated);
-        self.evaluate_alone(request, action, (P::now(), deadline), client, to_verdict).await
+        Box::pin(self.evaluate_single(request, action, deadline, to_verdict)).await
     }
 
     pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated<'_>) -> AttemptResult {
@@ -252,12 +157,14 @@ impl<P: Platform> Limiter<P> {
             }
             // The repetition of a request from below feature level 3, whose policies have changed.
             Outcome::Reservation(ReservationOutcome::Attempted(first)) if first.revision != matched.revision => {
-                (Verdict::new(rules, Matched::default(), Decision { admitted: true, limits: SmallVec::new() }), first)
+                (Verdict::repeated_without_limits(rules), first)
             }
             Outcome::Reservation(ReservationOutcome::Attempted(mut attempted)) => {
                 if attempted.decision.admitted {
                     // The usage of clients counts what was granted.
                     matched.charges.iter_mut().for_each(|charge| charge.hits = charge.hits.min(attempted.hits));
+                } else if attempted.decision.limits.iter().any(|limit| limit.blocked_seconds > 0) {
+                    self.recent_denials.note(&matched);
                 }
                 (Verdict::new(rules, matched, mem::take(&mut attempted.decision)), attempted)
             }

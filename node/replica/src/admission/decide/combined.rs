@@ -3,15 +3,16 @@
 //! Their answers travel together, so one check that waits would delay all. They therefore get a single round trip to the leader,
 //! and a check that needs more is handed back without a charge.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::feature_level::RESERVATIONS;
 use quorate_limits::{Attempt, EncodedCommands, Matched, Request, RequestKey, Rules, SmallVec};
 use quorate_node_platform::Platform;
 
-use super::evaluation::{Action, Evaluated, fails_open, outcome_at, push};
-use super::rematch::{Corrections, match_yielding};
+use super::action::{Action, Operation, Patience};
+use super::rematch::match_yielding;
+use super::round::{Deadline, Evaluated, Round};
+use super::sending::outcome_at;
+use super::undecided::fails_open;
 use super::{AttemptResult, AttemptVerdict};
 use crate::admission::usage::LastPolicy;
 use crate::admission::{Limiter, TimeSlice, UnavailableReason};
@@ -70,7 +71,7 @@ impl Prepared {
         let ends_early = |(at, matched): &(usize, Matched)| is_open(matched) && !checks[*at].is_patient;
         let mut open = Self::default();
         for (at, matched) in self.positions.into_iter().zip(self.matched).filter(ends_early) {
-            push(&mut open.commands, action(checks[at].attempt().as_ref()), &matched);
+            action(checks[at].attempt().as_ref()).push(&mut open.commands, &matched);
             open.positions.push(at);
             open.matched.push(matched);
         }
@@ -82,22 +83,22 @@ impl<P: Platform> Limiter<P> {
     /// Decides each check as [`decide`](Self::decide) or [`attempt`](Self::attempt) would, in any order. `None` means that
     /// nothing was charged, and that the check must be sent by itself.
     pub async fn decide_combined(&self, checks: &[CombinedCheck], deadline: Duration) -> Vec<Option<AttemptResult>> {
-        let (until, rules) = (P::now() + deadline, self.consensus.state().rules());
+        let until = P::now() + deadline;
+        let deadline = Deadline { until, recalled_until: until };
+        let mut round = Round::first(self);
         let mut results: Vec<_> = checks.iter().map(|_| None).collect();
-        if self.awaits_policies() || self.check_joined(&rules).is_err() {
-            return results;
-        }
-        let mut prepared = self.prepare_combined(&rules, checks, &mut results).await;
+        let mut prepared = self.prepare_combined(&round, checks, &mut results).await;
         if self.courier.silence.since().is_some() {
-            prepared = prepared.without_longer_waits(&rules, checks);
+            prepared = prepared.without_longer_waits(&round.rules, checks);
         }
         let Prepared { positions, mut matched, commands } = prepared;
         if positions.is_empty() {
             return results;
         }
-        // Only the log remembers ids, so a single attempt rules out the way that writes nothing.
+        // Only the log remembers ids, so with a single attempt all take the way of attempts.
         let any_attempt = positions.iter().find_map(|at| checks[*at].attempt());
-        let mut outcomes = match self.send(action(any_attempt.as_ref()), &rules, &matched, commands, until).await {
+        let mut outcomes = match self.send(action(any_attempt.as_ref()), &round.rules, &matched, commands, until).await
+        {
             // Reads and repeated denials need no disk, so they have answers by themselves.
             Err(UnavailableReason::DiskFull) => return results,
             outcomes => outcomes,
@@ -108,7 +109,7 @@ impl<P: Platform> Limiter<P> {
                 slice.yield_if_over().await;
             }
             let outcome = outcome_at(&mut outcomes, sent, UnavailableReason::Internal);
-            let evaluation = self.conclude(Action::Decide, &rules, matched, outcome, until);
+            let evaluation = round.conclude(Action::DECIDE, matched, outcome, &deadline);
             results[at] = evaluation.map(|evaluation| self.to_combined_result(&checks[at], evaluation?));
         }
         results
@@ -117,26 +118,29 @@ impl<P: Platform> Limiter<P> {
     /// Matches the checks, and sets the results of those that this node can decide by itself.
     async fn prepare_combined(
         &self,
-        rules: &Arc<Rules>,
+        round: &Round<'_, P>,
         checks: &[CombinedCheck],
         results: &mut [Option<AttemptResult>],
     ) -> Prepared {
-        let (mut prepared, mut bytes, mut slice) = (Prepared::default(), 0, TimeSlice::<P>::begin());
+        let rules = &round.rules;
+        let mut prepared = Prepared::default();
+        let mut bytes = 0;
+        let mut slice = TimeSlice::<P>::begin();
         for (at, check) in checks.iter().enumerate() {
             if bytes > ALL_BYTES_MAX {
                 break;
             }
-            let (request, attempt) = (&check.request, check.attempt());
-            let needs_newer_members = (attempt.is_some() && !self.consensus.state().has_reached(RESERVATIONS))
-                || (!rules.level().has_accounts() && request.spends());
-            if needs_newer_members {
+            let request = &check.request;
+            let attempt = check.attempt();
+            let action = action(attempt.as_ref());
+            if !round.is_ready_for(action, request) {
                 continue;
             }
-            let (action, mut encoded) = (action(attempt.as_ref()), EncodedCommands::default());
+            let mut encoded = EncodedCommands::default();
             let mut matched = Matched::default();
             match_yielding(rules, request, &mut matched, &mut slice).await;
-            self.resolve(rules, &mut matched, &Corrections::default());
-            push(&mut encoded, action, &matched);
+            round.resolve(action, &mut matched);
+            action.push(&mut encoded, &matched);
             if slice.is_due_after(matched.charges.len()) {
                 slice.yield_if_over().await;
             }
@@ -144,7 +148,7 @@ impl<P: Platform> Limiter<P> {
             if encoded.bytes() > CHECK_BYTES_MAX {
                 continue;
             }
-            if let Some(outcome) = &mut self.outcome_here(action, rules, request, &matched) {
+            if let Some(outcome) = &mut round.outcome_here(action, request, &matched) {
                 let evaluated = Evaluated { rules, matched: &mut matched, outcome, is_local: true };
                 results[at] = Some(self.to_combined_result(check, evaluated));
             } else {
@@ -159,7 +163,7 @@ impl<P: Platform> Limiter<P> {
     fn to_combined_result(&self, check: &CombinedCheck, evaluated: Evaluated<'_>) -> AttemptResult {
         let request = &check.request;
         if check.attempt().is_none() {
-            let verdict = self.to_verdict(Action::Decide, request, evaluated, &mut LastPolicy::default())?;
+            let verdict = self.to_verdict(Action::DECIDE, request, evaluated, &mut LastPolicy::default())?;
             let hits = if verdict.admitted { request.hits } else { 0 };
             return Ok(Ok(AttemptVerdict { verdict, hits, reservation: None, is_queued: false }));
         }
@@ -169,5 +173,5 @@ impl<P: Platform> Limiter<P> {
 }
 
 fn action(attempt: Option<&Attempt>) -> Action<'_> {
-    attempt.map_or(Action::Decide, Action::Attempt)
+    Action::new(attempt.map_or(Operation::Decide, Operation::Attempt), Patience::UntilOutage)
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_limits::Request;
+use quorate_limits::{Request, ReservationOutcome};
 use quorate_node_platform::Platform;
 
-use super::evaluation::Action;
+use super::action::{Action, Operation};
 use super::{AttemptOptions, AttemptResult, Reservation};
 use crate::admission::{Limiter, Unavailable, Verdict};
 
@@ -17,7 +17,7 @@ impl<P: Platform> Limiter<P> {
     /// When there is no decision within `deadline`. If that denies the request, and this node then learns that it was
     /// charged, its accounts are refunded.
     pub async fn decide_for_gateway(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        self.evaluate_single(request, Action::DecideForGateway, deadline).await
+        self.verdict(request, Action::for_gateway(Operation::Decide), deadline).await
     }
 
     /// The same for a reservation that does not wait.
@@ -32,6 +32,10 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
     ) -> AttemptResult {
         let options = AttemptOptions { reservation: Some(reservation), ..AttemptOptions::default() };
-        self.attempt_as(|attempt| Action::AttemptForGateway(attempt), request, options, deadline).await
+        let Some(attempt) = self.new_attempt(request, options).await? else {
+            return Ok(Err(ReservationOutcome::NotYet));
+        };
+        let answer = self.attempt_once(request, Action::for_gateway(Operation::Attempt(&attempt)), deadline).await?;
+        Ok(answer.inspect(|attempted| attempted.verdict.note(&self.usage, request)))
     }
 }

@@ -1,5 +1,6 @@
 //! Decides requests: checks, resets, attempts and reports. All of them take the same way through [`evaluation`].
 
+mod action;
 mod adjustments;
 mod attempts;
 mod combined;
@@ -9,21 +10,28 @@ mod local;
 mod refunds;
 mod rematch;
 mod reports;
+mod reserved;
+mod resets;
+mod round;
+mod sending;
+mod undecided;
+mod waiting;
 
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::{Decision, Outcome, Request, SmallVec};
+use quorate_limits::{Outcome, Request};
 use quorate_node_platform::Platform;
 
+use self::action::{Action, Operation, Patience};
 pub use self::adjustments::AdjustRequest;
 pub use self::attempts::{AttemptOptions, AttemptResult, AttemptVerdict, Reservation};
 pub use self::combined::CombinedCheck;
-use self::evaluation::{Action, Evaluated, Evaluation};
 use self::local::lease_id;
 pub use self::reports::ReportVerdict;
-use super::known_denials::FORGOTTEN;
+pub use self::resets::{LimitName, PolicySelector, ResetLimits, ResetRefusal};
+use self::round::{Deadline, Evaluated, Evaluation, Round};
 use super::usage::LastPolicy;
 use super::{Consistency, Limiter, Unavailable, Verdict};
 
@@ -34,7 +42,7 @@ impl<P: Platform> Limiter<P> {
     /// # Errors
     /// When there is no decision within `deadline`. The request may still have been charged.
     pub async fn decide(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        self.evaluate_single(request, Action::Decide, deadline).await
+        self.verdict(request, Action::DECIDE, deadline).await
     }
 
     /// Decides requests one by one, in order. Each sees the charges of those before it. Only those that must wait until
@@ -50,9 +58,17 @@ impl<P: Platform> Limiter<P> {
     ) {
         let mut last = LastPolicy::default();
         let evaluated = |at: usize, evaluation: Evaluation<'_>| {
-            done(at, &evaluation.and_then(|it| self.to_verdict(Action::Decide, &requests[at], it, &mut last)));
+            done(at, &evaluation.and_then(|it| self.to_verdict(Action::DECIDE, &requests[at], it, &mut last)));
         };
-        self.evaluate(requests, Action::Decide, (P::now(), deadline), &mut None, evaluated).await;
+        self.evaluate(
+            &mut Round::first(self),
+            requests,
+            Action::DECIDE,
+            &Deadline::after(deadline),
+            &mut None,
+            evaluated,
+        )
+        .await;
     }
 
     /// Evaluates a request without charging it.
@@ -65,18 +81,23 @@ impl<P: Platform> Limiter<P> {
         consistency: Consistency,
         deadline: Duration,
     ) -> Result<Verdict, Unavailable> {
-        self.evaluate_single(request, Action::Check(consistency), deadline).await
+        let patience = match consistency {
+            Consistency::Linearizable => Patience::UntilOutage,
+            Consistency::Local => Patience::WholeDeadline,
+        };
+        self.verdict(request, Action::new(Operation::Read(consistency), patience), deadline).await
     }
 
-    /// Resets the counters that a request matches, as if they had never been used. Accounts are skipped; the verdict then has all
-    /// limits, and says which these are.
-    ///
-    /// # Errors
-    /// When it is not known within `deadline` whether it took effect.
-    pub async fn reset(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        let verdict = self.evaluate_single(request, Action::Reset, deadline).await?;
-        self.others_forget(FORGOTTEN).await;
-        Ok(verdict)
+    #[inline]
+    fn verdict<'a>(
+        &'a self,
+        request: &'a Request,
+        action: Action<'a>,
+        deadline: Duration,
+    ) -> impl Future<Output = Result<Verdict, Unavailable>> + Send {
+        let read =
+            move |evaluated: Evaluated<'_>| self.to_verdict(action, request, evaluated, &mut LastPolicy::default());
+        self.evaluate_single(request, action, deadline, read)
     }
 
     /// Also notes the decision for usage, leases and known denials.
@@ -89,14 +110,14 @@ impl<P: Platform> Limiter<P> {
         last: &mut LastPolicy<P>,
     ) -> Result<Verdict, Unavailable> {
         let Evaluated { rules, matched, outcome, is_local } = evaluated;
-        if matches!(outcome, Outcome::Reset) {
-            *outcome = Outcome::Decided(Decision { admitted: true, limits: SmallVec::new() });
-        }
         let (Outcome::Decided(decision) | Outcome::Recalled(decision)) = outcome else {
             return Err(self.courier.unexpected.note("for a decision", outcome).into());
         };
         if action.decides() {
             self.usage.note_next(last, rules, request, (matched, decision));
+            if matched.charges.is_empty() {
+                self.usage.note_unmatched(request);
+            }
             if matched.is_leased && decision.admitted && !is_local {
                 self.leases.note_admitted(rules, matched, || lease_id::<P>(rules, request));
             }

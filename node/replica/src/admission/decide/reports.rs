@@ -8,7 +8,8 @@ use quorate_limits::feature_level::{ACCOUNTS, INVOICES};
 use quorate_limits::{Attempt, Outcome, Request, RequestKey, ReservationOutcome, SmallVec};
 use quorate_node_platform::Platform;
 
-use super::evaluation::{Action, Evaluated};
+use super::action::{Action, Operation, Patience};
+use super::round::Evaluated;
 use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict};
 
 #[derive(Clone, Debug)]
@@ -44,13 +45,13 @@ impl<P: Platform> Limiter<P> {
         }
         let attempt =
             Attempt { revision: 0, charges: SmallVec::new(), partial: false, key, reserve: None, owner: None };
-        let action = if self.consensus.state().feature_level().remembers_reports() {
-            Action::Report(&attempt)
+        let operation = if self.consensus.state().feature_level().remembers_reports() {
+            Operation::Report(&attempt)
         } else {
-            Action::Attempt(&attempt)
+            Operation::Attempt(&attempt)
         };
         let to_verdict = |evaluated: Evaluated<'_>| self.to_report_verdict(request, evaluated);
-        self.evaluate_alone(request, action, (P::now(), deadline), &mut None, to_verdict).await
+        self.evaluate_single(request, Action::new(operation, Patience::WholeDeadline), deadline, to_verdict).await
     }
 
     fn to_report_verdict(&self, request: &Request, evaluated: Evaluated<'_>) -> ReportResult {

@@ -7,35 +7,49 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_limits::Matched;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::admission::verdict::{QueueKey, queue_keys};
+use crate::admission::verdict::QueueKey;
+
+/// What the requests of one queue wait for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Queue {
+    Refill(QueueKey),
+    /// Until open reservations give back enough for this amount. That may never happen, so other amounts do not wait behind it.
+    Settlement(QueueKey, i64),
+}
+
+impl Queue {
+    pub fn key(self) -> QueueKey {
+        let (Self::Refill(key) | Self::Settlement(key, _)) = self;
+        key
+    }
+}
 
 /// tokio's mutex is given to those who wait for it in their order.
 type TurnLock = Arc<tokio::sync::Mutex<()>>;
 
 #[derive(Default)]
-pub struct Turns(Mutex<BTreeMap<QueueKey, TurnLock>>);
+pub struct Turns(Mutex<BTreeMap<Queue, TurnLock>>);
 
 /// A request's place in a queue, until it is dropped.
 pub struct QueuePosition {
-    pub key: QueueKey,
+    pub queue: Queue,
     turns: Arc<Turns>,
-    queue: TurnLock,
+    lock: TurnLock,
     turn: Option<OwnedMutexGuard<()>>,
 }
 
 impl Turns {
-    pub fn join(self: &Arc<Self>, key: QueueKey) -> QueuePosition {
-        let queue = Arc::clone(self.0.lock().entry(key).or_default());
-        QueuePosition { key, turns: Arc::clone(self), turn: Arc::clone(&queue).try_lock_owned().ok(), queue }
+    pub fn join(self: &Arc<Self>, queue: Queue) -> QueuePosition {
+        let lock = Arc::clone(self.0.lock().entry(queue).or_default());
+        QueuePosition { queue, turns: Arc::clone(self), turn: Arc::clone(&lock).try_lock_owned().ok(), lock }
     }
 
-    /// The queue of the first counter of a request for which others wait.
-    pub fn find(&self, matched: &Matched) -> Option<QueueKey> {
+    /// The first of these queues in which a request waits.
+    pub fn find(&self, mut candidates: impl Iterator<Item = Queue>) -> Option<Queue> {
         let queues = self.0.lock();
-        queue_keys(matched).find(|key| queues.contains_key(key))
+        candidates.find(|queue| queues.contains_key(queue))
     }
 }
 
@@ -45,7 +59,7 @@ impl QueuePosition {
     }
 
     pub async fn become_first(&mut self) {
-        self.turn = Some(Arc::clone(&self.queue).lock_owned().await);
+        self.turn = Some(Arc::clone(&self.lock).lock_owned().await);
     }
 }
 
@@ -54,9 +68,9 @@ impl Drop for QueuePosition {
         self.turn = None;
         let mut queues = self.turns.0.lock();
         // Under the lock, so that of two places that are dropped together the second sees that it is the last.
-        drop(std::mem::take(&mut self.queue));
-        if queues.get(&self.key).is_some_and(|queue| Arc::strong_count(queue) == 1) {
-            queues.remove(&self.key);
+        drop(std::mem::take(&mut self.lock));
+        if queues.get(&self.queue).is_some_and(|queue| Arc::strong_count(queue) == 1) {
+            queues.remove(&self.queue);
         }
     }
 }
@@ -71,16 +85,16 @@ mod tests {
     #[tokio::test]
     async fn places_become_first_in_their_order_and_the_last_one_removes_the_queue() {
         let (turns, key) = (Arc::new(Turns::default()), (CounterId([1; 16]), quorate_limits::Overridden::None, None));
-        let [first, mut second, mut third] = [(); 3].map(|()| turns.join(key));
+        let [first, mut second, mut third] = [(); 3].map(|()| turns.join(Queue::Refill(key)));
         assert!(
             first.is_first()
                 && !second.is_first()
-                && turns.join((key.0, quorate_limits::Overridden::Inline(0), None)).is_first()
+                && turns.join(Queue::Refill((key.0, quorate_limits::Overridden::Inline(0), None))).is_first()
         );
         let (mut second_waits, mut third_waits) = (Box::pin(second.become_first()), Box::pin(third.become_first()));
         assert!(poll!(&mut second_waits).is_pending() && poll!(&mut third_waits).is_pending());
         drop(first);
-        assert!(!turns.join(key).is_first(), "a newcomer passes nobody");
+        assert!(!turns.join(Queue::Refill(key)).is_first(), "a newcomer passes nobody");
         assert!(poll!(&mut third_waits).is_pending() && poll!(&mut second_waits).is_ready());
         drop((second_waits, third_waits));
         drop((second, third));

@@ -13,6 +13,7 @@ pub struct Waiters {
     waiting: Mutex<WaitingRequests>,
     /// A request began to wait.
     began: Notify,
+    closing: Notify,
 }
 
 #[derive(Default)]
@@ -24,6 +25,8 @@ struct WaitingRequests {
     /// Those who want to know when a lock changes, each under a number of its own.
     watches: BTreeMap<(LockName, u64), Arc<Notify>>,
     last_watch: u64,
+    /// Number of checks with `wait`. The cluster does not know them.
+    checks: usize,
     /// Nobody can wait here, because the node is stopping.
     is_closed: bool,
 }
@@ -36,15 +39,25 @@ struct LockRequest {
 }
 
 impl Waiters {
-    /// Number of requests that wait for a lock, and for slots.
+    /// Number of requests that wait for a lock, and for a limit.
     pub fn len(&self) -> (usize, usize) {
         let waiting = self.waiting.lock();
-        (waiting.asks.len(), waiting.calls.len())
+        (waiting.asks.len(), waiting.calls.len() + waiting.checks)
     }
 
-    /// Waits until a request waits.
+    /// Waits until a request waits that may have a place in a replicated queue.
     pub async fn any(&self) {
-        wait_until(&self.began, || (self.len() != (0, 0)).then_some(())).await;
+        wait_until(&self.began, || {
+            let waiting = self.waiting.lock();
+            (!waiting.asks.is_empty() || !waiting.calls.is_empty()).then_some(())
+        })
+        .await;
+    }
+
+    /// Counts a check with `wait`, until the result is dropped.
+    pub fn count_check(&self) -> CountedCheck<'_> {
+        self.waiting.lock().checks += 1;
+        CountedCheck(self)
     }
 
     /// Returns the lock once this request has got it, or an error once nobody can wait here. Call
@@ -88,7 +101,13 @@ impl Waiters {
         let mut waiting = self.waiting.lock();
         waiting.is_closed = true;
         waiting.asks.clear();
+        self.closing.notify_waiters();
         waiting.watches.values().chain(waiting.calls.values()).for_each(|changed| changed.notify_one());
+    }
+
+    /// Waits until nobody can wait here any more.
+    pub async fn closed(&self) {
+        wait_until(&self.closing, || self.is_closed().then_some(())).await;
     }
 
     pub fn is_closed(&self) -> bool {
@@ -103,6 +122,15 @@ impl Waiters {
         let changed = Arc::new(Notify::new());
         waiting.watches.insert(key.clone(), Arc::clone(&changed));
         LockWatch { waiters: Arc::clone(self), key, changed }
+    }
+}
+
+/// See [`Waiters::count_check`].
+pub struct CountedCheck<'a>(&'a Waiters);
+
+impl Drop for CountedCheck<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.lock().checks -= 1;
     }
 }
 

@@ -1,0 +1,85 @@
+//! What is done with a matched request, and its command.
+
+use quorate_limits::{Attempt, Command, EncodedCommands, Matched, ReservationCommand, TooLarge};
+
+use super::resets::ResetScope;
+use crate::admission::{Consistency, REQUEST_BYTES_MAX};
+
+#[derive(Clone, Copy)]
+pub struct Action<'a> {
+    pub operation: Operation<'a>,
+    pub patience: Patience,
+    pub refund: Refund,
+}
+
+/// The revision and the charges of an [`Attempt`] are replaced by those of the match.
+#[derive(Clone, Copy)]
+pub enum Operation<'a> {
+    Decide,
+    Read(Consistency),
+    Reset(&'a ResetScope<'a>),
+    Attempt(&'a Attempt),
+    /// An attempt whose denial starts no block.
+    WaitingAttempt(&'a Attempt),
+    /// An attempt whose key is remembered as that of a report.
+    Report(&'a Attempt),
+}
+
+/// How long a request whose policies fail open waits for the leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Patience {
+    UntilOutage,
+    WholeDeadline,
+}
+
+/// Whether a charge is [given back](super::refunds) if the request was already denied for lack of a decision.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Refund {
+    Never,
+    IfLate,
+}
+
+impl<'a> Action<'a> {
+    pub const DECIDE: Self = Self::new(Operation::Decide, Patience::UntilOutage);
+
+    pub const fn new(operation: Operation<'a>, patience: Patience) -> Self {
+        Self { operation, patience, refund: Refund::Never }
+    }
+
+    pub const fn for_gateway(operation: Operation<'a>) -> Self {
+        Self { operation, patience: Patience::UntilOutage, refund: Refund::IfLate }
+    }
+
+    /// Whether it is a decision without options, which a node may make by itself.
+    #[inline]
+    pub fn decides(self) -> bool {
+        matches!(self.operation, Operation::Decide)
+    }
+
+    /// Adds the command of a request, unless all of them together take more than [`REQUEST_BYTES_MAX`].
+    pub fn encode(self, commands: &mut EncodedCommands, matched: &Matched) -> Result<(), TooLarge> {
+        self.push(commands, matched);
+        let bytes = commands.bytes();
+        if bytes > REQUEST_BYTES_MAX { Err(TooLarge { bytes, max: REQUEST_BYTES_MAX }) } else { Ok(()) }
+    }
+
+    pub fn push(self, commands: &mut EncodedCommands, matched: &Matched) {
+        match self.operation {
+            Operation::Decide | Operation::Read(_) => commands.push_decide(matched.revision, &matched.charges),
+            _ => commands.push(&self.command(matched)),
+        }
+    }
+
+    pub fn command(self, matched: &Matched) -> Command {
+        let revision = matched.revision;
+        let charges = matched.charges.clone();
+        let complete = |attempt: &Attempt, charges| Box::new(Attempt { revision, charges, ..attempt.clone() });
+        match self.operation {
+            Operation::Decide | Operation::Read(_) => Command::Decide { revision, charges },
+            Operation::Reset(_) => Command::Reset { revision, charges },
+            Operation::Attempt(attempt) => ReservationCommand::Attempt(complete(attempt, charges)).into(),
+            Operation::WaitingAttempt(attempt) => ReservationCommand::WaitingAttempt(complete(attempt, charges)).into(),
+            Operation::Report(report) => ReservationCommand::Report(complete(report, charges)).into(),
+        }
+    }
+}
