@@ -4,11 +4,14 @@
 
 use std::time::Duration;
 
-use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use foldhash::HashMap;
 use quorate_limits::{OnUnavailable, SmallVec};
 use quorate_node_replica::admission::{LimitReport, Unavailable, Verdict};
+
+pub(super) use self::retry::Retry;
+
+mod retry;
 
 const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const LIMIT: HeaderName = HeaderName::from_static("ratelimit");
@@ -50,11 +53,13 @@ pub(super) fn add_role(headers: &mut HeaderMap, leads: bool) {
 /// Adds all headers of a verdict.
 pub(super) fn add_verdict(headers: &mut HeaderMap, verdict: &Verdict) {
     mark(headers, decision(verdict));
-    for_each_quota(verdict, |name, text| {
-        if let Ok(value) = HeaderValue::from_bytes(text) {
-            headers.insert(name, value);
-        }
-    });
+    for_each_quota(verdict, |name, text| insert(headers, name, text));
+}
+
+fn insert(headers: &mut HeaderMap, name: HeaderName, text: &[u8]) {
+    if let Ok(value) = HeaderValue::from_bytes(text) {
+        headers.insert(name, value);
+    }
 }
 
 /// The value of `X-RateLimit-Decision`.
@@ -72,20 +77,14 @@ pub(super) fn for_each_quota(verdict: &Verdict, mut add: impl FnMut(HeaderName, 
     let mut text = Vec::with_capacity(VALUE_BYTES_USUAL);
     add(POLICY, policy_field(&mut text, &limits));
     add(LIMIT, limit_field(&mut text, &limits));
-    if !verdict.admitted
-        && let Some(seconds) = retry_after(verdict.limits())
-    {
-        add(RETRY_AFTER, itoa::Buffer::new().format(seconds).as_bytes());
+    if let Some(retry) = Retry::of(verdict) {
+        retry.for_each_header(add);
     }
 }
 
-/// Seconds after which the same request may be admitted. `None` if it never will be, or if no limit denies it.
-pub(super) fn retry_after<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> Option<u64> {
-    let against = limits.filter(|limit| limit.exceeded && !limit.shadow);
-    against
-        .map(|limit| limit.retry.map(whole_seconds))
-        .try_fold(0, |most, retry| Some(most.max(retry?)))
-        .filter(|s| *s > 0)
+/// The time after which the same request may be admitted. `None` if it never will be, or if no limit denies it.
+pub(super) fn retry_after(verdict: &Verdict) -> Option<Duration> {
+    Retry::of(verdict)?.wait()
 }
 
 /// Rounds up to whole seconds, so that a client which waits this long has waited long enough.
@@ -107,12 +106,14 @@ pub(super) fn wait(limit: &LimitReport<'_>) -> Option<Duration> {
     if limit.reset >= NEVER || limit.is_balance() {
         return None;
     }
-    Some(match limit.refill {
+    let until_more = match limit.refill {
         Some(refill) => until_next_hit(limit, refill),
         None if limit.window.is_zero() => limit.reset.min(SLOT_WAIT),
-        // A decision does not say when the oldest hit leaves a sliding window. By this time it certainly has.
-        None => limit.reset,
-    })
+        // Only a sliding window with nothing left says when its oldest hit leaves. By `reset` it certainly has.
+        None => limit.next_hit.unwrap_or(limit.reset),
+    };
+    // A refund or a report is admitted during a block.
+    Some(until_more.max(limit.blocked.unwrap_or_default()))
 }
 
 /// The time until a bucket has one more hit: until it is full, less the time for the hits after that one.

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::http::header::RETRY_AFTER;
-use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
+use axum::http::{HeaderMap, Response, StatusCode};
 use quorate_api::http::ErrorCode;
 use quorate_limits::binding::{Binding, BindingCost, BindingLookup, BindingRef};
 use quorate_limits::{Algorithm, Descriptor, Enforcement, Request, Rules};
 use quorate_node_network::security::Role;
-use quorate_node_replica::admission::{AttemptVerdict, Unavailable, UnavailableReason, Verdict};
+use quorate_node_replica::admission::{AttemptVerdict, LimitReport, Unavailable, UnavailableReason, Verdict};
 use quorate_node_replica::span::{Span, in_span};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -23,6 +22,8 @@ use super::streams::StreamPlace;
 use super::{Call, ExternalProcessor};
 use crate::access::Denied;
 use crate::caller::unknown_binding;
+use crate::gateway_value::check_paths;
+use crate::headers::Retry;
 use crate::http::DECISION_DEADLINE;
 use crate::http::authorize::{decided, refused, undecided};
 use crate::metrics::{FilterMistake, Uncounted};
@@ -77,7 +78,7 @@ impl ExternalProcessor {
                 )
                 .into());
             }
-            Err(unavailable) => return self.conclude(&Err(unavailable), None, None),
+            Err(unavailable) => return self.conclude(Err(unavailable), None, None),
         };
         call.sender.check_domain(&binding.domain).map_err(|denied| {
             self.access.count_refusal(&denied);
@@ -98,14 +99,14 @@ impl ExternalProcessor {
             // A dry run denies nothing, even if it cannot take its slots.
             let is_needed = is_settled || slots.is_some_and(|slots| slots.are_enforced);
             match Box::pin(self.reserve(call, &binding, &request, slots, since)).await {
-                Ok((decision, reserved)) => return self.conclude(&decision, Some(&binding), reserved.zip(Some(meter))),
+                Ok((decision, reserved)) => return self.conclude(decision, Some(&binding), reserved.zip(Some(meter))),
                 Err(NoReservation { reason, code, why }) if is_needed => {
                     return Err(self.refusal_with_code(reason, code, why).into());
                 }
                 Err(_) => {}
             }
         }
-        self.conclude(&self.callers.decide_for_gateway(since, &request, binding.timeout).await, Some(&binding), None)
+        self.conclude(self.callers.decide_for_gateway(since, &request, binding.timeout).await, Some(&binding), None)
     }
 
     fn request(&self, binding: &Arc<Binding>, head: RawHead) -> Result<(Request, Meter), NotAdmitted> {
@@ -117,7 +118,9 @@ impl ExternalProcessor {
         let meter =
             Meter::new(binding, &head.headers, level).map_err(|why| self.refusal_of_call(Uncounted::Invalid, why))?;
         let costs = meter.costs().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
-        Ok((Request::of(&binding.domain, Descriptor { costs, ..descriptor }), meter))
+        let request = Request::of(&binding.domain, Descriptor { costs, ..descriptor });
+        check_paths(&self.node, &request).map_err(|error| invalid(error.to_string()))?;
+        Ok((request, meter))
     }
 
     /// Reports a mistake in Envoy's filter. The request is refused if its bodies would break, or its tokens would not be counted.
@@ -174,22 +177,22 @@ impl ExternalProcessor {
 
     fn conclude(
         &self,
-        decision: &Result<Verdict, Unavailable>,
+        decision: Result<Verdict, Unavailable>,
         binding: Option<&Arc<Binding>>,
         reserved: Option<(Reserved, Meter)>,
     ) -> Result<Admitted, NotAdmitted> {
         let response = match decision {
-            Ok(verdict) if let Some(binding) = binding.filter(|_| !verdict.admitted) => {
-                let has_settled_cost = binding.costs.iter().any(BindingCost::is_settled);
-                let fit =
-                    if has_settled_cost { self.node.limiter().fit_without_reservations(verdict) } else { Vec::new() };
-                denied(verdict, binding, &fit)
+            Ok(mut verdict) if let Some(binding) = binding.filter(|_| !verdict.admitted) => {
+                let is_settled = |unit: &str| binding.costs.iter().any(|cost| cost.unit == unit && cost.is_settled());
+                let may_return = |limit: &LimitReport<'_>| limit.unit.map_or(limit.is_slots(), is_settled);
+                let reserved = self.node.limiter().shorten_reserved_waits(&mut verdict, may_return);
+                denied(&verdict, &reserved)
             }
-            Ok(verdict) => decided(verdict, DENY_STATUS),
+            Ok(verdict) => decided(&verdict, DENY_STATUS),
             Err(unavailable) => match unavailable.reason {
                 UnavailableReason::NotJoined | UnavailableReason::Removed => return Err(NotAdmitted::NoState),
                 reason @ UnavailableReason::TooLarge(_) => self.refusal(Uncounted::Invalid, reason.to_string()),
-                _ => undecided(unavailable, DENY_STATUS),
+                _ => undecided(&unavailable, DENY_STATUS),
             },
         };
         if response.status() != StatusCode::OK {
@@ -222,7 +225,7 @@ impl ExternalProcessor {
         let status = if reason == Uncounted::Invalid { DENY_STATUS } else { StatusCode::SERVICE_UNAVAILABLE };
         let mut response = refused(status, code, why);
         if reason == Uncounted::Overloaded {
-            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+            Retry::SOON.set(response.headers_mut());
         }
         response
     }

@@ -1,15 +1,11 @@
 //! Denials that the SDKs of language models and gRPC clients understand. They sleep for any `Retry-After`, and show only
 //! `error.message` of a body.
 
-use std::time::Duration;
-
 use axum::body::Body;
-use axum::http::header::RETRY_AFTER;
-use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
+use axum::http::{Response, StatusCode};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Collected};
 use quorate_api::http::policy_ref;
-use quorate_limits::binding::Binding;
 use quorate_node_replica::admission::{LimitReport, Verdict};
 use serde_json::{Map, Value, json};
 use tonic::Code;
@@ -19,40 +15,20 @@ use crate::headers::{DECISION, whole_seconds};
 use crate::http::authorize::decided;
 
 pub(super) const DENY_STATUS: StatusCode = StatusCode::TOO_MANY_REQUESTS;
-const SHOULD_RETRY: HeaderName = HeaderName::from_static("x-should-retry");
-/// When to ask again for what running requests have reserved. Nobody knows when they end, or how much they give back.
-const RESERVED_WAIT: Duration = Duration::from_secs(5);
-/// An SDK reports a longer wait to its caller, instead of sleeping.
-const SLEEP_SECONDS_MAX: u64 = 60;
 
 /// Why a request is denied, for people.
 #[derive(Clone)]
 pub(super) struct Reason(pub String);
 
-/// `fit` says for each limit whether it would admit the request without its open reservations.
-pub(super) fn denied(verdict: &Verdict, binding: &Binding, fit: &[bool]) -> Response<Body> {
-    let is_settled = |unit: &str| binding.costs.iter().any(|cost| cost.unit == unit && cost.is_settled());
-    let is_reserved = |at: usize, limit: &LimitReport<'_>| match limit.unit {
-        Some(unit) => is_settled(unit) && fit.get(at) == Some(&true),
-        None => limit.window.is_zero() && !limit.is_balance() && limit.retry.is_some(),
-    };
+/// `reserved` says for each limit whether only open reservations exhaust it.
+pub(super) fn denied(verdict: &Verdict, reserved: &[bool]) -> Response<Body> {
     let quotas = verdict.limits().enumerate().filter_map(|(at, limit)| Some((at, verdict.quota(at, limit)?)));
     let denying = quotas.filter(|(_, limit)| limit.exceeded && !limit.shadow);
-    let waits = denying.map(|(at, limit)| {
-        let is_reserved = is_reserved(at, &limit);
-        let wait =
-            if is_reserved { Some(limit.retry.unwrap_or(RESERVED_WAIT).min(RESERVED_WAIT)) } else { limit.retry };
-        (wait, is_reserved, limit)
-    });
     let mut response = decided(verdict, DENY_STATUS);
-    let Some((wait, is_reserved, limit)) = waits.max_by_key(|(wait, ..)| (wait.is_none(), *wait)) else {
-        return response;
-    };
-    let seconds = wait.map(|wait| whole_seconds(wait).max(1));
-    if let Some(seconds) = seconds {
-        response.headers_mut().insert(RETRY_AFTER, seconds.into());
+    if let Some((at, limit)) = denying.max_by_key(|(_, limit)| limit.wait()) {
+        let seconds = limit.retry.map(|wait| whole_seconds(wait).max(1));
+        response.extensions_mut().insert(Reason(reason(&limit, reserved.get(at) == Some(&true), seconds)));
     }
-    response.extensions_mut().insert(Reason(reason(&limit, is_reserved, seconds)));
     response
 }
 
@@ -61,6 +37,9 @@ fn reason(limit: &LimitReport<'_>, is_reserved: bool, seconds: Option<u64>) -> S
     let (policy, unit) = (policy_ref(limit.policy), unit.map(|unit| format!(" {unit}")).unwrap_or_default());
     let cause = if is_reserved { ", because running requests have reserved a part" } else { "" };
     let remedy = seconds.map_or("waiting does not help".to_owned(), |seconds| format!("try again in {seconds} s"));
+    if limit.blocked.is_some() {
+        return format!("The client is blocked: it has exceeded the limit {name} of {policy}; {remedy}.");
+    }
     format!("The quota is used up: the limit {name} of {policy} has {remaining} of {all}{unit} left{cause}; {remedy}.")
 }
 
@@ -69,10 +48,6 @@ pub(super) async fn reply(response: Response<Body>) -> Bytes {
     let (mut head, body) = response.into_parts();
     let body = body.collect().await.map(Collected::to_bytes).unwrap_or_default();
     let is_denied = head.status == DENY_STATUS;
-    let seconds = head.headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    if is_denied && seconds.is_none_or(|seconds| seconds > SLEEP_SECONDS_MAX) {
-        head.headers.insert(SHOULD_RETRY, HeaderValue::from_static("false"));
-    }
     // Envoy's default for 429 is `UNAVAILABLE`, which fits only a request without a decision.
     let is_exhausted = is_denied && head.headers.get(DECISION).is_none_or(|decision| decision != "unavailable");
     let body = with_message(&body, head.extensions.remove()).unwrap_or(body);

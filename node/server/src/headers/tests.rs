@@ -166,6 +166,8 @@ fn limit_with_several_counters_is_listed_once_by_the_tightest() {
         unit: None,
         overflow_to: None,
         is_late: false,
+        blocked: None,
+        next_hit: None,
     };
     for (met, found) in [
         (vec![(5, false), (3, false), (4, false)], (3, false)),
@@ -196,6 +198,28 @@ fn soft_limit_is_left_out_and_a_balance_has_a_unit_but_no_times() {
         ("ratelimit", r#""test/p/credit";r=3"#),
         ("ratelimit-policy", r#""test/p/credit";q=500;quorate-unit="usd-micro""#),
         ("x-ratelimit-decision", "deny"),
+        ("x-should-retry", "false"),
     ]);
     assert_eq!(headers(&verdict), expected);
+}
+
+#[test]
+fn used_up_sliding_window_announces_its_next_hit() {
+    let state = LimitState { next_hit_seconds: 2, ..admits(0, 60_000) };
+    assert_eq!(fields(Algorithm::SlidingWindow, (3, 3), state)[0], "r=0;t=2");
+}
+
+#[test]
+fn blocked_bucket_announces_no_hit_before_the_block_ends() {
+    let state = LimitState { blocked_seconds: 900, ..admits(0, 900_000) };
+    assert_eq!(fields(Algorithm::TokenBucket, (10, 100), state)[0], "r=0;t=900");
+}
+
+#[test]
+fn sdks_are_asked_not_to_sleep_for_more_than_a_minute() {
+    for (millis, should_retry) in [(Some(1), true), (Some(60_000), true), (Some(60_001), false), (None, false)] {
+        let denied = verdict(vec![policy("p", &[("a", 10, 90_000)])], vec![exceeded(0, millis)]);
+        assert_eq!(headers(&denied).iter().all(|(name, _)| name != "x-should-retry"), should_retry, "{millis:?}");
+        assert_eq!(retry_after(&denied), millis.map(Duration::from_millis));
+    }
 }

@@ -15,7 +15,7 @@ use super::messages::envoy::config::core::v3::HeaderValue;
 use super::messages::envoy::service::ratelimit::v3::RateLimitResponse;
 use super::messages::envoy::service::ratelimit::v3::rate_limit_response::{Code, DescriptorStatus, RateLimit};
 use super::request;
-use crate::headers::{self, whole_seconds};
+use crate::headers::{self, Retry, whole_seconds};
 
 const OUT_OF_RANGE: &str = "11";
 
@@ -41,16 +41,16 @@ pub(super) fn decided(verdict: &Verdict, descriptors: usize) -> RateLimitRespons
 }
 
 pub(super) fn undecided(unavailable: &Unavailable, descriptors: usize) -> RateLimitResponse {
-    let code = match unavailable.on_unavailable {
-        OnUnavailable::Allow => Code::Ok,
-        OnUnavailable::Deny => Code::OverLimit,
-    };
-    all(code, headers::without_verdict(unavailable), descriptors)
+    let decision = headers::without_verdict(unavailable);
+    match unavailable.on_unavailable {
+        OnUnavailable::Allow => all(Code::Ok, decision, descriptors),
+        OnUnavailable::Deny => all_denied(Retry::SOON, decision, descriptors),
+    }
 }
 
 /// Denies a request that is too large to be counted.
 pub(super) fn refused(descriptors: usize) -> RateLimitResponse {
-    all(Code::OverLimit, headers::REFUSED, descriptors)
+    all_denied(Retry::Never, headers::REFUSED, descriptors)
 }
 
 /// Replaces the error for a message that was too large to be read. Envoy would let the request pass after an error.
@@ -63,6 +63,12 @@ pub(super) fn deny_if_too_large(response: Response<Body>) -> Response<Body> {
     let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, 0.into())]);
     let body = Full::new(Bytes::from(frame)).with_trailers(std::future::ready(Some(Ok(trailers))));
     ([(CONTENT_TYPE, "application/grpc")], Body::new(body)).into_response()
+}
+
+fn all_denied(retry: Retry, decision: &'static str, descriptors: usize) -> RateLimitResponse {
+    let mut response = all(Code::OverLimit, decision, descriptors);
+    retry.for_each_header(|name, value| response.response_headers_to_add.push(header(&name, value)));
+    response
 }
 
 fn all(code: Code, decision: &'static str, descriptors: usize) -> RateLimitResponse {
@@ -178,7 +184,8 @@ mod tests {
         ] {
             let response = undecided(&Unavailable { reason: UnavailableReason::Deadline, on_unavailable }, 2);
             assert_eq!((response.overall_code(), response.statuses), (code, vec![status(code); 2]));
-            assert_eq!(response.response_headers_to_add.len(), 1);
+            let retry = (code == Code::OverLimit).then(|| header(&axum::http::header::RETRY_AFTER, b"1"));
+            assert_eq!(&response.response_headers_to_add[1..], retry.as_slice());
             assert_eq!(response.response_headers_to_add[0].value, decision);
         }
     }
