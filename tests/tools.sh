@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
-groups=(helm kubernetes seaweedfs lint instructions faults doors python periods page alerts ratelimit redis
+groups=(helm kubernetes seaweedfs lint instructions faults doors routers python periods page alerts ratelimit redis
   staticcheck tsc typescript-client model cross compose apidiff griffe semver-checks)
 
 fail() {
@@ -196,15 +196,21 @@ redis_frameworks() {
   echo "${wanted[*]}" >"$folder/installed"
 }
 
-# The SDKs for tests/system/doors/ext_proc/sdks.py. How they retry and what they send changes between releases.
-model_sdks() {
-  local wanted=(openai==3.76.1 anthropic==2.25.0) folder=$tools/model-sdks
+# python_packages NAME PACKAGE==VERSION…
+python_packages() {
+  local wanted=("${@:2}") folder=$tools/$1
   [[ $(cat "$folder/installed" 2>/dev/null) != "${wanted[*]}" ]] || return 0
   echo "== fetching ${wanted[*]}"
   python3 -m pip --version >/dev/null 2>&1 || debian pip3=python3-pip
   rm -rf "$folder"
   python3 -m pip install --quiet --target "$folder" "${wanted[@]}"
   echo "${wanted[*]}" >"$folder/installed"
+}
+
+# The servers in tests/system/doors/routers. Express comes with the group typescript-client.
+routers() {
+  python_packages starlette starlette==1.11.2 uvicorn==0.58.0
+  CGO_ENABLED=0 go build -C tests/system/doors/routers -trimpath -buildvcs=false -o "$tools/bin/go-mux" .
 }
 
 # It has no releases. It reads what the Go compiler writes, so a newer Go may need a newer commit.
@@ -269,10 +275,12 @@ install_group() {
     envoy
     nginx
     conda doors traefik=3.7.1 k6=1.2.3 -- traefik k6
-    model_sdks
+    # For tests/system/doors/ext_proc/sdks.py. How they retry and what they send changes between releases.
+    python_packages model-sdks openai==3.76.1 anthropic==2.25.0
     ;;
   # The options and responses of `transformers serve` change between releases. PyTorch without MKL or CUDA is the smallest.
   model) conda model transformers=5.17.0 'pytorch=*=cpu_generic*' python=3.12 accelerate fastapi uvicorn openai requests -- transformers ;;
+  routers) routers ;;
   ratelimit) ratelimit ;;
   redis)
     debian redis-server=redis-server redis-cli=redis-tools
@@ -280,7 +288,7 @@ install_group() {
     redis_frameworks
     ;;
   python)
-    debian curl=curl
+    debian curl=curl javac=default-jdk-headless
     python3 -c 'import ensurepip, venv' 2>/dev/null || debian '/usr/lib/python3*/ensurepip=python3-venv'
     ;;
   periods) tzdata ;;

@@ -1,13 +1,31 @@
 //! Values that the client of a gateway controls. It can make them long, or fill them with any bytes.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
-use quorate_limits::{Level, long_value};
+use quorate_limits::{Level, PATH_BYTES_MAX, Request, long_value};
+use quorate_node_platform::Tokio;
+use quorate_node_replica::node::Node;
 use ring::digest::{SHA256, digest};
 
 use crate::request_bounds::ENTRY_BYTES_MAX;
 
 /// Of a value's hash. In Base64, and with the start of the value, they fill [`long_value::COUNTED_BYTES_MAX`].
 const HASH_BYTES: usize = 15;
+
+#[derive(Debug, thiserror::Error)]
+#[error("the path has more than {PATH_BYTES_MAX} bytes, so no template can read it; send a shorter one")]
+pub struct PathTooLong;
+
+/// A gateway must get a denial for this error, because it may fail open on anything else.
+pub fn check_paths(node: &Node<Tokio>, request: &Request) -> Result<(), PathTooLong> {
+    // The usual request has none, and need not fetch the rules.
+    let has_whole_path = request.descriptors.iter().any(|it| it.whole_paths.iter().next().is_some());
+    if has_whole_path && node.rules().has_too_long_path(request) { Err(PathTooLong) } else { Ok(()) }
+}
+
+/// Whether [`gateway_value`] returns something other than these bytes.
+pub fn is_changed(bytes: &[u8]) -> bool {
+    bytes.len() > ENTRY_BYTES_MAX || !(bytes.is_ascii() || str::from_utf8(bytes).is_ok())
+}
 
 /// A value of bounded size that matches the same conditions as these bytes, and has a counter of its own.
 pub fn gateway_value(bytes: Vec<u8>, level: Level) -> String {

@@ -13,6 +13,7 @@ mod failover;
 mod k6;
 mod nginx;
 mod shared_quota;
+mod spellings;
 mod tokens;
 mod traefik;
 

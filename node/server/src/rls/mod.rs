@@ -25,6 +25,7 @@ use super::access::{Access, Origin, Sender};
 use super::caller::Caller;
 use super::http::DECISION_DEADLINE;
 use super::request_bounds::check_domain;
+use crate::gateway_value::check_paths;
 use crate::metrics::Metrics;
 
 mod codec;
@@ -60,7 +61,7 @@ pub struct RateLimits {
 
 impl RateLimits {
     pub fn new(node: &Arc<Node<Tokio>>, metrics: &Metrics, access: &Access) -> Self {
-        let service = RateLimiter { callers: Caller::of("rls", node, metrics) };
+        let service = RateLimiter { node: Arc::clone(node), callers: Caller::of("rls", node, metrics) };
         let server = RateLimitServiceServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
         Self { server, access: access.clone() }
     }
@@ -90,6 +91,7 @@ impl RateLimits {
 }
 
 struct RateLimiter {
+    node: Arc<Node<Tokio>>,
     callers: Caller,
 }
 
@@ -117,6 +119,9 @@ impl RateLimitService for RateLimiter {
             let recorded = Box::pin(self.callers.decide_since(since, &reports, deadline)).await;
             let verdict = recorded.map_err(|unavailable| Status::unavailable(unavailable.reason.to_string()))?;
             self.callers.check_report(&reports, &verdict);
+        }
+        if check_paths(&self.node, &request).is_err() {
+            return Ok(refused());
         }
         let is_report = request.descriptors.iter().all(|it| it.is_report) && request.spends();
         match self.callers.decide_for_gateway(since, &request, deadline).await {

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use foldhash::HashSet;
 use quorate_api::http::parse_time;
-use quorate_limits::{Costs, Descriptor, GivenLimit, Level, Limit, Request};
+use quorate_limits::{Costs, Descriptor, GivenLimit, Level, Limit, Request, WholePaths};
 
 use super::messages::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
-use super::messages::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::RateLimitOverride;
+use super::messages::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::{Entry, RateLimitOverride};
 use super::messages::envoy::service::ratelimit::v3::RateLimitRequest;
 use super::messages::envoy::service::ratelimit::v3::rate_limit_response::rate_limit::Unit as ResponseUnit;
 use super::messages::envoy::r#type::v3::RateLimitUnit;
-use crate::gateway_value::gateway_value;
+use crate::gateway_value::{gateway_value, is_changed};
 use crate::request_bounds::HITS_MAX;
 
 /// The key of an entry whose value is the unit of the descriptor's hits.
@@ -31,6 +32,7 @@ fn descriptor(asked: RateLimitDescriptor, hits: i64, level: Level) -> Descriptor
     // A number beyond the range of `i64` is still refused as too large.
     let own = asked.hits_addend.map(|own| i64::try_from(own).unwrap_or(i64::MAX));
     let mut descriptor = Descriptor {
+        whole_paths: whole_paths(&asked.entries),
         entries: asked
             .entries
             .into_iter()
@@ -47,6 +49,20 @@ fn descriptor(asked: RateLimitDescriptor, hits: i64, level: Level) -> Descriptor
         take_markers(&mut descriptor, hits);
     }
     descriptor
+}
+
+/// Any value may be a path. Conditions read only the first entry of a key.
+fn whole_paths(entries: &[Entry]) -> WholePaths {
+    let mut paths = WholePaths::default();
+    if entries.iter().any(|entry| is_changed(&entry.value)) {
+        let mut keys = HashSet::default();
+        for Entry { key, value } in entries {
+            if keys.insert(key) && is_changed(value) {
+                paths.add(key, value);
+            }
+        }
+    }
+    paths
 }
 
 /// Removes the entries that say how a descriptor is charged, so that it matches the same policies as without them.
@@ -136,7 +152,6 @@ pub(super) fn has_too_many_hits(request: &Request) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rls::messages::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
 
     fn asked(descriptor: RateLimitDescriptor) -> Request {
         read(
@@ -180,6 +195,16 @@ mod tests {
             hits_addend: Some(hits),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn templates_get_the_original_of_the_first_entry_of_a_key() {
+        let long = "/x".repeat(200);
+        let mut descriptor = marked(&[("a", "/short"), ("a", &long), ("b", &long), ("b", "/short")], 1);
+        descriptor.entries.push(Entry { key: "c".to_owned(), value: b"/\xff".into() });
+        let request = asked(descriptor);
+        let paths: Vec<_> = request.descriptors[0].whole_paths.iter().collect();
+        assert_eq!(paths, [("b", long.as_bytes()), ("c", &b"/\xff"[..])]);
     }
 
     #[test]

@@ -7,9 +7,9 @@
 use std::borrow::Cow;
 
 use quorate_limits::binding::{BindingKey, KeySource};
-use quorate_limits::{Descriptor, Level};
+use quorate_limits::{Descriptor, Level, WholePaths};
 
-use crate::gateway_value::gateway_value;
+use crate::gateway_value::{gateway_value, is_changed};
 
 mod setting;
 #[cfg(test)]
@@ -70,7 +70,11 @@ pub enum Claim<'a> {
 /// # Errors
 /// Why the request cannot be counted: a header is repeated, too long or not UTF-8, or a claim has no single value.
 pub fn descriptor(keys: &[BindingKey], head: &impl RequestHead, level: Level) -> Result<Descriptor, String> {
-    collect(keys.iter().map(|key| (key.key.as_str(), value(&key.source, head, level))))
+    let mut descriptor = Descriptor::of([]);
+    for key in keys {
+        add_entry(&mut descriptor, key, head, level)?;
+    }
+    Ok(descriptor)
 }
 
 /// The first key that takes a whole header, although that is a list of addresses.
@@ -79,16 +83,35 @@ pub fn key_with_list<'a>(keys: impl IntoIterator<Item = &'a BindingKey>, head: &
     keys.into_iter().find(is_list).map(|key| key.key.as_str())
 }
 
-fn collect<'a>(entries: impl Iterator<Item = (&'a str, Result<String, String>)>) -> Result<Descriptor, String> {
-    let entries = entries.map(|(key, value)| Ok((key.into(), value?.into())));
-    Ok(Descriptor { entries: entries.collect::<Result<_, String>>()?, ..Descriptor::of([]) })
+fn add_entry(
+    descriptor: &mut Descriptor,
+    key: &BindingKey,
+    head: &impl RequestHead,
+    level: Level,
+) -> Result<(), String> {
+    let value = value(key, head, level, &mut descriptor.whole_paths)?;
+    descriptor.entries.push((key.key.as_str().into(), value.into()));
+    Ok(())
 }
 
-fn value(source: &KeySource, head: &impl RequestHead, level: Level) -> Result<String, String> {
-    let bytes: Cow<'_, [u8]> = match source {
+/// `whole_paths` gets the original of a value that is shortened or is not UTF-8.
+fn value(
+    key: &BindingKey,
+    head: &impl RequestHead,
+    level: Level,
+    whole_paths: &mut WholePaths,
+) -> Result<String, String> {
+    let bytes: Cow<'_, [u8]> = match &key.source {
         KeySource::Header(name) => return values::header(head, name),
         KeySource::HeaderDigest(name) => return values::header_digest(head, name),
-        KeySource::Path => return Ok(values::path(head.uri()?, level)),
+        KeySource::Path => {
+            let whole = head.uri()?.split(|byte| *byte == b'?').next().unwrap_or_default();
+            let path = values::path(whole, level);
+            if path.as_bytes() != whole {
+                whole_paths.add(&key.key, whole);
+            }
+            return Ok(path);
+        }
         KeySource::Claim(name) => values::claim(name, head.claim(name))?,
         KeySource::Address => values::address(head.address()),
         KeySource::Host => values::host(head.host()).into(),
@@ -96,5 +119,8 @@ fn value(source: &KeySource, head: &impl RequestHead, level: Level) -> Result<St
         KeySource::Route => head.route().as_bytes().into(),
         KeySource::Constant(text) => text.as_bytes().into(),
     };
+    if is_changed(&bytes) {
+        whole_paths.add(&key.key, &bytes);
+    }
     Ok(gateway_value(bytes.into_owned(), level))
 }

@@ -7,7 +7,7 @@ use axum::http::HeaderName;
 use quorate_limits::binding::{BindingKey, KeySource};
 use quorate_limits::{Descriptor, Level};
 
-use super::{RequestHead, collect, key_with_list, value, values};
+use super::{RequestHead, add_entry, key_with_list, values};
 use crate::request_bounds::{ENTRIES_MAX, ENTRY_BYTES_MAX};
 
 /// The most proxies behind a client.
@@ -109,10 +109,15 @@ impl DescriptorTemplate {
     /// # Errors
     /// A value is not UTF-8 or is too long, or a header that is taken whole occurs more than once.
     pub(crate) fn fill(&self, head: &impl RequestHead, level: Level) -> Result<Descriptor, String> {
-        collect(self.0.iter().map(|Entry { key, from_right }| match (&key.source, from_right) {
-            (KeySource::Header(name), Some(position)) => (key.key.as_str(), values::list_entry(head, name, *position)),
-            (source, _) => (key.key.as_str(), value(source, head, level)),
-        }))
+        let mut descriptor = Descriptor::of([]);
+        for Entry { key, from_right } in &self.0 {
+            if let (KeySource::Header(name), Some(position)) = (&key.source, from_right) {
+                descriptor.entries.push((key.key.as_str().into(), values::list_entry(head, name, *position)?.into()));
+            } else {
+                add_entry(&mut descriptor, key, head, level)?;
+            }
+        }
+        Ok(descriptor)
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &BindingKey> {

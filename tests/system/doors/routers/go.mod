@@ -1,0 +1,3 @@
+module quorate/tests/routers
+
+go 1.26.0
