@@ -6,6 +6,7 @@ metadata: {name: web}
 spec:
   clusterRef: {name: edge}
   domain: edge
+  # Less than the 3 s that the gateways wait.
   timeout: 2s
   keys:
   - {key: client_id, from: Header, name: X-Client-Id}

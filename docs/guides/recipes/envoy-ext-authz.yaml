@@ -21,7 +21,7 @@ static_resources:
                   allow_origin_string_match: [{exact: "https://app.example.com"}]
                   allow_methods: "*"
                   allow_headers: "*"
-                  expose_headers: retry-after,ratelimit,ratelimit-policy,x-ratelimit-decision
+                  expose_headers: retry-after,ratelimit,ratelimit-policy,x-ratelimit-decision,x-should-retry
                   forward_not_matching_preflights: false
               response_headers_to_add: [{header: {key: vary, value: origin}}]
               routes:
@@ -43,7 +43,7 @@ static_resources:
               http_service:
                 server_uri: {uri: http://quorate, cluster: quorate, timeout: 2.5s}
                 # Envoy appends the client's path and query. Behind uri= they cannot change the other parameters.
-                path_prefix: /v1/authorize?domain=edge&timeout=2s&uri=
+                path_prefix: /v1/authorize?domain=edge&uri=
                 retry_policy:
                   retry_on: connect-failure,reset,gateway-error
                   num_retries: 3
@@ -55,7 +55,7 @@ static_resources:
                     typed_config: {"@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate}
                 authorization_response:
                   allowed_client_headers:
-                    patterns: [{prefix: ratelimit}, {exact: x-ratelimit-decision}, {exact: retry-after}, {exact: content-type}]
+                    patterns: [{prefix: ratelimit}, {exact: x-ratelimit-decision}, {exact: retry-after}, {exact: x-should-retry}, {exact: content-type}]
                   allowed_client_headers_on_success:
                     patterns: [{prefix: ratelimit}, {exact: x-ratelimit-decision}]
           - name: envoy.filters.http.router

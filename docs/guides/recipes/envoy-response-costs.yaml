@@ -22,7 +22,7 @@ static_resources:
                   allow_origin_string_match: [{exact: "https://app.example.com"}]
                   allow_methods: "*"
                   allow_headers: "*"
-                  expose_headers: retry-after,ratelimit,ratelimit-policy,x-ratelimit-decision,x-ratelimit-limit,x-ratelimit-remaining,x-ratelimit-reset
+                  expose_headers: retry-after,ratelimit,ratelimit-policy,x-ratelimit-decision,x-should-retry,x-ratelimit-limit,x-ratelimit-remaining,x-ratelimit-reset
                   forward_not_matching_preflights: false
               response_headers_to_add: [{header: {key: vary, value: origin}}]
               routes:

@@ -14,7 +14,7 @@ spec:
         allowOrigins: ["https://app.example.com"]
         allowMethods: [GET, HEAD, POST, PUT, PATCH, DELETE]
         allowHeaders: [Authorization, Content-Type, X-Client-Id]
-        exposeHeaders: [Retry-After, RateLimit, RateLimit-Policy, X-RateLimit-Decision]
+        exposeHeaders: [Retry-After, RateLimit, RateLimit-Policy, X-RateLimit-Decision, X-Should-Retry]
     - type: ExternalAuth
       externalAuth:
         protocol: HTTP

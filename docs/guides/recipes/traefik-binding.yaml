@@ -24,7 +24,7 @@ http:
         accessControlAllowOriginList: ["https://app.example.com"]
         accessControlAllowMethods: [GET, HEAD, POST, PUT, PATCH, DELETE]
         accessControlAllowHeaders: [Authorization, Content-Type, X-Client-Id]
-        accessControlExposeHeaders: [Retry-After, RateLimit, RateLimit-Policy, X-RateLimit-Decision]
+        accessControlExposeHeaders: [Retry-After, RateLimit, RateLimit-Policy, X-RateLimit-Decision, X-Should-Retry]
         accessControlMaxAge: 600
         addVaryHeader: true
     authorize:

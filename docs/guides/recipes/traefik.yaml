@@ -24,12 +24,12 @@ http:
         accessControlAllowOriginList: ["https://app.example.com"]
         accessControlAllowMethods: [GET, HEAD, POST, PUT, PATCH, DELETE]
         accessControlAllowHeaders: [Authorization, Content-Type, X-Client-Id]
-        accessControlExposeHeaders: [Retry-After, RateLimit, RateLimit-Policy, X-RateLimit-Decision]
+        accessControlExposeHeaders: [Retry-After, RateLimit, RateLimit-Policy, X-RateLimit-Decision, X-Should-Retry]
         accessControlMaxAge: 600
         addVaryHeader: true
     authorize:
       forwardAuth:
-        address: http://127.0.0.1:8081/v1/authorize?domain=edge&timeout=2s
+        address: http://127.0.0.1:8081/v1/authorize?domain=edge
         authRequestHeaders: [X-Client-Id]
     next-node:
       # Each attempt may meet the same dead node, until the health check has noticed it.

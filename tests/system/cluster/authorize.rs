@@ -1,12 +1,16 @@
 //! Tests the responses of `/v1/authorize`. `docs/reference/routes/gateways.md` describes them.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use hyper::Method;
 use quorate_harness::client::{Client, HttpResponse, limit, policy};
-use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT, eventually};
+use quorate_harness::cluster::{ClusterBuilder, Node, TIMEOUT, eventually, pause};
+use quorate_harness::overrides::dated_cluster;
 use serde_json::{Value, json};
 
 use super::gateway_apis::{cluster_without_quorum, hourly_policy, put_policies};
+use super::slow_nodes;
 
 /// With a timeout that is long enough on a busy host.
 const AUTHORIZE: &str = "/v1/authorize?timeout=3s";
@@ -71,17 +75,14 @@ async fn client_cannot_override_the_domain_and_status_of_its_gateway() {
         ("/v1/authorize?timeout=3s&deny_status=429", (429, "default/rest/only")),
         // As Envoy sends it: the client's path and query follow `uri=`.
         ("/v1/authorize?domain=edge&timeout=3s&uri=/a?domain=nobodys&deny_status=403", (429, "default/edge/only")),
-        ("/v1/authorize?uri=/a&domain=nobodys&timeout=3s", (429, "")),
+        ("/v1/authorize?uri=/a&domain=nobodys&timeout=3s", (429, "default/rest/only")),
         // The client controls the suffix and the query.
-        ("/v1/authorize/a/b?domain=nobodys&deny_status=403", (429, "")),
-        ("/v1/authorize/?domain=nobodys", (429, "")),
+        ("/v1/authorize/a/b?domain=nobodys&deny_status=403", (429, "default/rest/only")),
+        ("/v1/authorize/?domain=nobodys", (429, "default/rest/only")),
     ] {
         let response = authorize(node, "a", path).await;
         assert_eq!(response.status, denied.0, "{path}");
-        // Without a timeout, decisions may come too late on a busy host. Such requests are not admitted.
-        if !denied.1.is_empty() {
-            assert_eq!(response.json::<Value>()["violated-policies"][0], denied.1, "{path}");
-        }
+        assert_eq!(response.json::<Value>()["violated-policies"][0], denied.1, "{path}");
     }
     assert_eq!(decision(&authorize(node, "a", "/v1/authorize?timeout=3s&domain=nobodys").await), (200, "admit"));
     for query in ["deny_status=200", "deny_status=503", "timeout=10s", "timeout=soon", "domain=%ff"] {
@@ -175,4 +176,30 @@ async fn node_that_has_not_joined_a_cluster_returns_503() {
         node.client().header("x-client-id", b"a").get(AUTHORIZE).await.map_err(|error| error.to_string())
     });
     assert_eq!(decision(&response.await), (503, "unavailable"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn default_timeout_outlasts_slow_flushes() {
+    let cluster = slow_nodes::start().await;
+    for node in cluster.nodes() {
+        slow_nodes::delay_flushes(node, 20);
+    }
+    for node in cluster.nodes() {
+        assert_eq!(decision(&authorize(node, "a", "/v1/authorize").await), (200, "admit"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn last_hit_of_a_sliding_window_announces_when_the_oldest_one_leaves() {
+    let sliding = policy("p", "", &json!([limit("SlidingWindow", 2, "1m")]));
+    let cluster = dated_cluster(ClusterBuilder::new(1), &[sliding]).await;
+    let wait = async |status| -> u64 {
+        let response = authorize(cluster.node(0), "a", AUTHORIZE).await.expect_status(status);
+        response.header("ratelimit").split_once(";t=").unwrap().1.parse().unwrap()
+    };
+    let first = wait(200).await;
+    pause(Duration::from_secs(3)).await;
+    let last = wait(200).await;
+    let denied = wait(429).await;
+    assert!(denied <= last && last <= first - 2, "{first}, {last}, {denied}");
 }

@@ -129,8 +129,8 @@ impl ApiGateways {
         let backend = Backend::start(cluster).await;
         let grpc: Vec<_> = cluster.nodes().iter().map(Node::grpc).collect();
         let data = cluster.addresses();
-        let (domain, wait) = (format!("domain={}", quota.domain()), format!("timeout={}ms", timeout.as_millis()));
-        let authorize = [("domain=edge", domain.as_str()), ("timeout=2s", &wait)];
+        let query = format!("domain={}&timeout={}ms", quota.domain(), timeout.as_millis());
+        let authorize = [("domain=edge", query.as_str())];
         let (domain, wait) = (format!("domain: {}", quota.domain()), format!("timeout: {}s", timeout.as_secs_f64()));
         let key = format!("descriptor_key: {}", quota.key());
         let service = [("domain: edge", domain.as_str()), ("timeout: 4s", &wait), ("descriptor_key: client_id", &key)];

@@ -75,7 +75,7 @@ async fn limiter_without_a_quorum_or_down_each_recipe_answers_as_documented() {
     let cluster = cluster_without_quorum().await;
     let backend = Backend::start(&cluster).await;
     let nodes = &cluster.addresses()[..1];
-    let short_timeout = [("timeout=2s", "timeout=200ms")];
+    let short_timeout = [("domain=edge", "domain=edge&timeout=200ms")];
     let with_403 = Gateway::nginx(&cluster, 0, "nginx-403.conf", &backend, nodes, &short_timeout).await;
     let with_429 = Gateway::nginx(&cluster, 1, "nginx-429.conf", &backend, nodes, &short_timeout).await;
     let open = Gateway::nginx(&cluster, 2, "nginx-open.conf", &backend, nodes, &short_timeout).await;

@@ -14,7 +14,7 @@ const SETTINGS: [(&str, &str, &str); 5] = [
     ("nginx-open.conf", NGINX_LINE, NGINX),
     (
         "envoy-ext-authz.yaml",
-        "path_prefix: /v1/authorize?domain=edge&timeout=2s&uri=",
+        "path_prefix: /v1/authorize?domain=edge&uri=",
         "
                 authorization_request: {headers_to_add: [{key: x-quorate-token, value: TOKEN}]}",
     ),
@@ -71,7 +71,7 @@ async fn gateways_call_nodes_over_tls_as_the_guide_says() {
     let backend = Backend::start(&cluster).await;
     let with_ca = |text: String| text.replace("/etc/quorate/ca.crt", &folder.join("ca.crt").display().to_string());
     // The workers of nginx run as another user, but its master reads the file.
-    let plain = "proxy_pass http://quorate/v1/authorize?domain=edge&deny_status=403&timeout=2s;";
+    let plain = "proxy_pass http://quorate/v1/authorize?domain=edge&deny_status=403;";
     let changes = [(plain, with_ca(from_guide("proxy_ssl_verify")))];
     let changes = changes.each_ref().map(|(from, to)| (*from, to.as_str()));
     let nginx = Gateway::nginx(&cluster, 0, "nginx-403.conf", &backend, &[node.data()], &changes).await;

@@ -66,7 +66,7 @@ async fn requests_are_counted_by_method_and_path_and_denials_reach_the_client() 
 async fn limiter_without_a_quorum_or_down_traefik_answers_as_documented() {
     let cluster = cluster_without_quorum().await;
     let backend = Backend::start(&cluster).await;
-    let short_timeout = [("timeout=2s", "timeout=200ms")];
+    let short_timeout = [("domain=edge", "domain=edge&timeout=200ms")];
     let traefik = Gateway::traefik(&cluster, 0, &backend, &[cluster.node(0).data()], &short_timeout).await;
     assert_eq!(traefik.client("shut-a").get("/").await.unwrap().status, 429);
     assert_eq!(traefik.client("open-a").get("/").await.unwrap().status, 200);

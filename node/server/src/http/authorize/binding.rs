@@ -1,6 +1,6 @@
 //! `/v1/bindings/{namespace}/{name}/authorize`: `/v1/authorize` with the domain, keys and timeout of a binding.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Response, StatusCode, Uri};
@@ -9,9 +9,10 @@ use quorate_limits::binding::{Binding, BindingCost, BindingKey, BindingLookup, B
 use quorate_limits::{Descriptor, PolicyName, Request};
 
 use super::head::ForwardedHead;
-use super::{charge, deny_status, refused, split, undecided};
+use super::{DEADLINE_DEFAULT, charge, deny_status, refused, split, undecided};
 use crate::access::Sender;
 use crate::caller::unknown_binding;
+use crate::gateway_value::check_paths;
 use crate::http::guard::{Callers, refuse};
 use crate::http::query::parameter;
 use crate::http::{Doors, answer};
@@ -23,8 +24,6 @@ pub(super) const PATHS: [&str; 3] = [
     "/v1/bindings/{namespace}/{name}/authorize/",
     "/v1/bindings/{namespace}/{name}/authorize/{*original}",
 ];
-/// How long a node that lacks a binding may take to confirm that. It outlasts an election, but not the recipes' timeouts.
-const LOOKUP_DEADLINE: Duration = Duration::from_secs(2);
 /// Of a namespace, and of a name.
 const NAME_BYTES_MAX: usize = 253;
 
@@ -70,7 +69,7 @@ pub(super) async fn decide(
         Err(error) => return answer::error(StatusCode::BAD_REQUEST, ErrorCode::Invalid, error),
     };
     let wanted = BindingRef::Name(PolicyName { namespace: path.namespace.to_owned(), name: path.name.to_owned() });
-    let binding = match doors.gateways.binding(&wanted, LOOKUP_DEADLINE).await {
+    let binding = match doors.gateways.binding(&wanted, DEADLINE_DEFAULT).await {
         Ok(BindingLookup::Found(binding)) => binding,
         Ok(BindingLookup::Deleted) => return Response::new(Body::empty()),
         Ok(BindingLookup::Unknown) => return refused(deny_status, ErrorCode::UnknownBinding, unknown_binding(&wanted)),
@@ -83,19 +82,24 @@ pub(super) async fn decide(
     if let Some(key) = template::key_with_list(&binding.keys, &head) {
         doors.gateways.list_warning.log(&binding.domain, key);
     }
-    let level = doors.gateways.feature_level();
-    match check_support(&binding).and_then(|()| template::descriptor(&binding.keys, &head, level)) {
-        Ok(descriptor) => {
-            doors.gateways.missing_keys.note(Some(&binding.name), &binding.keys, &descriptor);
-            let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
-            let request = Request::of(&binding.domain, Descriptor { costs, ..descriptor });
-            charge(doors, &request, binding.timeout.saturating_sub(since.elapsed()), deny_status).await
-        }
+    match request(doors, &binding, &head) {
+        Ok(request) => charge(doors, &request, binding.timeout.saturating_sub(since.elapsed()), deny_status).await,
         Err(error) => {
             doors.gateways.note_uncounted(Uncounted::Invalid, &error);
             refused(deny_status, ErrorCode::Invalid, error)
         }
     }
+}
+
+/// The request to count, or why it cannot be counted.
+fn request(doors: &Doors, binding: &Binding, head: &ForwardedHead<'_>) -> Result<Request, String> {
+    check_support(binding)?;
+    let descriptor = template::descriptor(&binding.keys, head, doors.gateways.feature_level())?;
+    doors.gateways.missing_keys.note(Some(&binding.name), &binding.keys, &descriptor);
+    let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
+    let request = Request::of(&binding.domain, Descriptor { costs, ..descriptor });
+    check_paths(&doors.node, &request).map_err(|error| error.to_string())?;
+    Ok(request)
 }
 
 /// Refuses a binding of which a part would have no effect: these gateways send only headers and a path, and no response.

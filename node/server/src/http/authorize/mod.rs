@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use axum::routing::any;
@@ -26,15 +26,16 @@ use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::{DECISION_DEADLINE, Doors, SharedDoors, answer};
 use crate::access::Sender;
-use crate::headers;
+use crate::gateway_value::check_paths;
+use crate::headers::{self, Retry};
 use crate::request_bounds::check_domain;
 use crate::template::DescriptorTemplate;
 
 mod binding;
 mod head;
 
-/// The deadline of a decision, unless `timeout` sets another.
-const DEADLINE_DEFAULT: Duration = Duration::from_millis(15);
+/// The deadline of a decision, unless `timeout` sets another. It outlasts an election, but not the recipes' timeouts.
+const DEADLINE_DEFAULT: Duration = Duration::from_secs(2);
 const PROBLEM: HeaderValue = HeaderValue::from_static("application/problem+json");
 /// Registered by draft-ietf-httpapi-ratelimit-headers-10.
 const QUOTA_EXCEEDED: &str = "https://iana.org/assignments/http-problem-types#quota-exceeded";
@@ -81,6 +82,9 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
         doors.gateways.list_warning.log(&parameters.domain, key);
     }
     match parameters.request(&doors.settings.authorize, &head, doors.gateways.feature_level()) {
+        Ok(request) if let Err(error) = check_paths(&doors.node, &request) => {
+            refused(parameters.deny_status, ErrorCode::Invalid, error.to_string())
+        }
         Ok(request) => {
             for descriptor in &request.descriptors {
                 doors.gateways.missing_keys.note(None, doors.settings.authorize.keys(), descriptor);
@@ -208,7 +212,9 @@ pub(crate) fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> R
                 code: Some(code),
                 detail: Some(reason),
             };
-            ([(RETRY_AFTER, "1")], problem(deny_status, &body)).into_response()
+            let mut response = problem(deny_status, &body);
+            Retry::SOON.set(response.headers_mut());
+            response
         }
     };
     headers::mark(response.headers_mut(), headers::without_verdict(unavailable));
@@ -219,6 +225,9 @@ pub(crate) fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> R
 pub(crate) fn refused(deny_status: StatusCode, code: ErrorCode, error: String) -> Response<Body> {
     let mut response = answer::error(deny_status, code, error);
     headers::mark(response.headers_mut(), headers::REFUSED);
+    if deny_status.is_client_error() {
+        Retry::Never.set(response.headers_mut());
+    }
     response
 }
 

@@ -36,13 +36,16 @@ fn url_contains_domain_status_timeout_and_original_request() {
         original,
     };
     for (path, expected) in [
-        ("/v1/authorize", with("default", 429, 15, None)),
-        ("/v1/authorize?domain=edge&deny_status=403&timeout=2s", with("edge", 403, 2000, None)),
-        ("/v1/authorize?other=1", with("default", 429, 15, None)),
-        ("/v1/authorize/", with("default", 429, 15, Some("/"))),
-        ("/v1/authorize/a/b?domain=evil&deny_status=x&timeout=1ms", with("default", 429, 15, Some("/a/b"))),
-        ("/v1/authorize?uri=/a?domain=evil&timeout=1ms", with("default", 429, 15, Some("/a?domain=evil&timeout=1ms"))),
-        ("/v1/authorize?domain=e&uri=/a&uri=/b&domain=x", with("e", 429, 15, Some("/a&uri=/b&domain=x"))),
+        ("/v1/authorize", with("default", 429, 2000, None)),
+        ("/v1/authorize?domain=edge&deny_status=403&timeout=15ms", with("edge", 403, 15, None)),
+        ("/v1/authorize?other=1", with("default", 429, 2000, None)),
+        ("/v1/authorize/", with("default", 429, 2000, Some("/"))),
+        ("/v1/authorize/a/b?domain=evil&deny_status=x&timeout=1ms", with("default", 429, 2000, Some("/a/b"))),
+        (
+            "/v1/authorize?uri=/a?domain=evil&timeout=1ms",
+            with("default", 429, 2000, Some("/a?domain=evil&timeout=1ms")),
+        ),
+        ("/v1/authorize?domain=e&uri=/a&uri=/b&domain=x", with("e", 429, 2000, Some("/a&uri=/b&domain=x"))),
     ] {
         assert_eq!(parsed(path), Ok(expected), "{path}");
     }
