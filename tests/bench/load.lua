@@ -36,6 +36,10 @@ local make = {
     local body = check(next_key(), ',"costs":{"input":4000,"output":500,"usd":63600}')
     return wrk.format("POST", "/v1/check", { ["Content-Type"] = "application/json" }, body)
   end,
+  path = function(next_key)
+    local body = check(next_key() .. '"},{"key":"path","value":"/api/things-57/12345/export')
+    return wrk.format("POST", "/v1/check", { ["Content-Type"] = "application/json" }, body)
+  end,
   report = function(next_key)
     return wrk.format("POST", "/v1/report", { ["Content-Type"] = "application/json" }, check(next_key(), ',"hits":1'))
   end,

@@ -130,6 +130,7 @@ fn measure_policies() -> Result<(f64, usize), String> {
 
 fn policy(algorithm: Algorithm, name: usize) -> Policy {
     let limit = |name| Limit {
+        block_ns: 0,
         name: format!("l{name}"),
         algorithm,
         limit: 3,

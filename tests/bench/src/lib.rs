@@ -39,6 +39,7 @@ mod capacity;
 mod cc;
 mod cost;
 mod decisions;
+mod everyday;
 mod failures;
 mod features;
 mod h2load;
@@ -121,6 +122,8 @@ pub enum Part {
     Library,
     /// What tokens, TLS and observers cost.
     Features,
+    /// Path templates next to prefixes, and denials of blocked clients next to other denials.
+    Everyday,
     /// Latency at fixed rates, next to envoyproxy/ratelimit and with slow disks.
     Times,
     /// Latency with a delay between the nodes.
@@ -184,6 +187,7 @@ impl Part {
             Self::Decisions => decisions::measure(options).await,
             Self::Library => library::measure(options).await,
             Self::Features => features::measure(options).await,
+            Self::Everyday => everyday::measure(options).await,
             Self::Times => latency::with_slow_disks(options).await,
             Self::Zones => latency::with_slow_links(options).await,
             Self::Cost => cost::measure(options, sizes.state).await,

@@ -122,7 +122,11 @@ fn request(kind: RequestKind, keys: u32, key: &mut u32) -> Vec<u8> {
             let length = body.len();
             format!("POST /v1/check HTTP/1.1\r\nHost: bench\r\nContent-Length: {length}\r\n\r\n{body}").into()
         }
-        RequestKind::Hits | RequestKind::Costs | RequestKind::Report | RequestKind::ReportWithId => {
+        RequestKind::Hits
+        | RequestKind::Costs
+        | RequestKind::Path
+        | RequestKind::Report
+        | RequestKind::ReportWithId => {
             unreachable!("only wrk sends these")
         }
         RequestKind::Throttle | RequestKind::Envoy | RequestKind::Proxied => {
@@ -199,6 +203,7 @@ fn is_expected(response: &str, kind: RequestKind) -> bool {
             RequestKind::Batch => body.matches(r#""admitted":true"#).count() as u64 == PER_BATCH,
             RequestKind::Hits
             | RequestKind::Costs
+            | RequestKind::Path
             | RequestKind::Report
             | RequestKind::ReportWithId
             | RequestKind::Throttle

@@ -17,6 +17,8 @@ pub enum RequestKind {
     Hits,
     /// The same with costs in three units.
     Costs,
+    /// `POST /v1/check` with a client and a path, admitted.
+    Path,
     /// `POST /v1/report` of one hit.
     Report,
     /// The same with an id that no other report has.
@@ -50,6 +52,7 @@ impl RequestKind {
             Self::Batch => "batch",
             Self::Hits => "hits",
             Self::Costs => "costs",
+            Self::Path => "path",
             Self::Report => "report",
             Self::ReportWithId => "report_with_id",
             Self::Throttle => "throttle",
@@ -68,6 +71,7 @@ impl RequestKind {
             | Self::Batch
             | Self::Hits
             | Self::Costs
+            | Self::Path
             | Self::Report
             | Self::ReportWithId
             | Self::Throttle

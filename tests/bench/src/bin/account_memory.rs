@@ -27,6 +27,7 @@ const USED: i64 = 4_000_000;
 
 fn policy() -> Policy {
     let limit = Limit {
+        block_ns: 0,
         name: "monthly".to_owned(),
         algorithm: Algorithm::CalendarWindow,
         limit: 5_000_000,
