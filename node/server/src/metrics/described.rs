@@ -69,6 +69,8 @@ describe! { DECISIONS:
     /// it. Requests without a matching policy or without a decision have `policy="none"`. Requests that an override
     /// exempts have the policy's name in `policy`, and `limit="none"`.
     DECISIONS_TOTAL = COUNTER "quorate_decisions_total" ["policy", "limit", "verdict", "door"];
+    /// Denied requests, each counted once, however many limits it exceeds.
+    DENIED_REQUESTS_TOTAL = COUNTER "quorate_denied_requests_total" ["door"];
     /// Time from a request to its decision. If a request sets `wait`, that duration is subtracted. Redis commands that
     /// are applied together count as one request, with `door="resp"`.
     DECISION_SECONDS = HISTOGRAM "quorate_decision_seconds" ["door"];
@@ -136,11 +138,11 @@ describe! { DECISIONS:
     /// Slots in use across all clients of a concurrency limit. Every node reports the cluster-wide value, so aggregate
     /// with `max`, not `sum`.
     SLOTS_IN_USE = GAUGE "quorate_slots_in_use" ["policy", "limit"];
-    /// Requests on this node that are waiting for a reservation. See docs/guides/concurrency.md.
+    /// Requests on this node that are waiting for quota: reservations and checks. See docs/guides/concurrency.md.
     HOLD_REQUESTS_WAITING = GAUGE "quorate_hold_requests_waiting" [];
     /// Requests on this node that are waiting for a lock.
     LOCK_REQUESTS_WAITING = GAUGE "quorate_lock_requests_waiting" [];
-    /// The response time of requests with `wait`. `for` is `lock` or `hold` (a reservation).
+    /// The response time of requests with `wait`. `for` is `lock`, `hold` (a reservation) or `check`.
     WAIT_SECONDS = HISTOGRAM "quorate_wait_seconds" ["for"];
     /// Counters in use.
     COUNTERS = GAUGE "quorate_counters" [];
@@ -151,6 +153,8 @@ describe! { DECISIONS:
     COUNTERS_SHARE_USED_RATIO = GAUGE "quorate_counters_share_used_ratio" [];
     /// The policy revision that this node has applied. It differs between nodes only briefly.
     POLICY_REVISION = GAUGE "quorate_policy_revision" [];
+    /// 1 from a failed reload of this node's policy files until one succeeds. The node's log has the cause.
+    POLICY_RELOAD_FAILED = GAUGE "quorate_policy_reload_failed" [];
     /// QuotaOverrides in the cluster, including those without effect. The maximum is 200,000.
     OVERRIDES = GAUGE "quorate_overrides" [];
     /// The estimated memory use of all QuotaOverrides. The maximum is 96 MiB.

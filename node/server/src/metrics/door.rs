@@ -17,6 +17,7 @@ const SUMMED_LIMITS_MAX: usize = 8;
 
 pub struct DoorMetrics {
     seconds: Histogram,
+    denied: IntCounter,
     unmatched: IntCounter,
     unavailable: IntCounter,
     unavailable_allowed: IntCounter,
@@ -36,6 +37,7 @@ impl Metrics {
         let unavailable = |answer| self.unavailable.with_label_values(&[answer, door]);
         DoorMetrics {
             seconds: self.seconds.with_label_values(&[door]),
+            denied: self.denied_requests.with_label_values(&[door]),
             unmatched: self.by_policy.decisions.with_label_values(&[NONE, NONE, "admitted", door]),
             unavailable: self.by_policy.decisions.with_label_values(&[NONE, NONE, "unavailable", door]),
             unavailable_allowed: unavailable("allowed"),
@@ -84,6 +86,9 @@ impl DoorMetrics {
             Ok(verdict) => verdict,
             Err(unavailable) => return self.count_undecided(unavailable),
         };
+        if !verdict.admitted {
+            self.denied.inc();
+        }
         let mut has_limits = false;
         verdict.visit_limits(|| {
             for limit in verdict.limits() {

@@ -22,6 +22,7 @@ pub mod described;
 mod door;
 mod ext_proc;
 mod missing_keys;
+mod policy_reload;
 mod resp;
 mod uncounted;
 
@@ -29,13 +30,14 @@ pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
 pub use door::DoorMetrics;
 pub use ext_proc::{CostOutcome, ExtProcMetrics, FilterMistake, Hint, Outcomes};
 pub use missing_keys::MissingKeys;
+pub use policy_reload::PolicyReload;
 pub use resp::{CommandResult, OpenConnection, RespMetrics};
 pub use uncounted::Uncounted;
 
 /// The label of a decision in which no policy or no limit took part. It cannot be a policy's name, because those contain a slash.
 pub const NONE: &str = "none";
 
-/// Upper bounds in seconds, chosen around the default deadlines (15 ms, 3 s).
+/// Upper bounds in seconds, chosen around the default deadlines (Envoy's 20 ms, our 2 s and 3 s).
 const SECONDS_BUCKETS: [f64; 12] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.015, 0.03, 0.1, 0.3, 1.0, 2.0, 3.0];
 
 /// The same for requests that may wait, for up to a minute.
@@ -44,8 +46,9 @@ const WAIT_SECONDS_BUCKETS: [f64; 9] = [0.001, 0.01, 0.1, 0.3, 1.0, 3.0, 10.0, 3
 pub struct Metrics {
     pub(crate) registry: Registry,
     by_policy: Arc<PolicyCounters>,
-    seconds: HistogramVec,
+    pub(crate) seconds: HistogramVec,
     wait_seconds: HistogramVec,
+    denied_requests: IntCounterVec,
     unavailable: IntCounterVec,
     invalid_addresses: IntCounterVec,
     unused_costs: IntCounterVec,
@@ -63,6 +66,7 @@ pub struct Metrics {
     /// How long each certificate is valid in total, in seconds, by port.
     pub certificate_lifetime: IntGaugeVec,
     pub client_threads: IntGauge,
+    policy_reload_failed: IntGauge,
 }
 
 impl Metrics {
@@ -77,6 +81,7 @@ impl Metrics {
             by_policy: Arc::new(PolicyCounters::new(decisions, near_limit)),
             seconds: add(&registry, described::DECISION_SECONDS.histograms(&SECONDS_BUCKETS)?)?,
             wait_seconds: add(&registry, described::WAIT_SECONDS.histograms(&WAIT_SECONDS_BUCKETS)?)?,
+            denied_requests: add(&registry, described::DENIED_REQUESTS_TOTAL.counters()?)?,
             unavailable: add(&registry, described::UNAVAILABLE_TOTAL.counters()?)?,
             invalid_addresses: add(&registry, described::INVALID_ADDRESSES_TOTAL.counters()?)?,
             unused_costs: add(&registry, described::UNUSED_COSTS_TOTAL.counters()?)?,
@@ -90,11 +95,16 @@ impl Metrics {
             certificate_expires: add(&registry, described::CERTIFICATE_EXPIRES_SECONDS.gauges()?)?,
             certificate_lifetime: add(&registry, described::CERTIFICATE_LIFETIME_SECONDS.gauges()?)?,
             client_threads: add(&registry, IntGauge::with_opts(described::CLIENT_THREADS.opts())?)?,
+            policy_reload_failed: add(&registry, IntGauge::with_opts(described::POLICY_RELOAD_FAILED.opts())?)?,
             registry,
         })
     }
 
-    /// Counts a request that might wait for a `lock` or a `hold`, and how long that took.
+    pub fn policy_reload(&self) -> PolicyReload {
+        PolicyReload(self.policy_reload_failed.clone())
+    }
+
+    /// Counts a `lock`, `hold` or `check` that might wait, and how long that took.
     pub fn waited(&self, what: &'static str, elapsed: Duration) {
         self.wait_seconds.with_label_values(&[what]).observe(elapsed.as_secs_f64());
     }

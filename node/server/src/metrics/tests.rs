@@ -255,3 +255,13 @@ fn scrape_has_exactly_the_described_metrics_and_types() {
     let all = described::groups().into_iter().flat_map(|group| group.metrics);
     assert_eq!(scraped, all.map(|metric| format!("{} {:?}", metric.name, metric.kind).to_lowercase()).collect());
 }
+
+#[test]
+fn request_that_two_limits_deny_is_one_denied_request() {
+    let metrics = Metrics::new().unwrap();
+    let door = metrics.door("http");
+    for (state, count) in [(admits(9, 1), 0), (exceeded(0, Some(1)), 1)] {
+        door.count(&Ok(verdict(vec![policy("p", &[("a", 10, 1000), ("b", 10, 1000)])], vec![state; 2])), SPAN);
+        assert!(text(&metrics).contains(&format!("quorate_denied_requests_total{{door=\"http\"}} {count}\n")));
+    }
+}
