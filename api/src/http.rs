@@ -10,6 +10,7 @@ mod plain_checks;
 mod policies;
 mod rate;
 mod reservations;
+mod reset;
 
 pub use quorate_limits::Owner;
 
@@ -22,6 +23,7 @@ pub use self::plain_checks::PlainChecks;
 pub use self::policies::*;
 pub use self::rate::*;
 pub use self::reservations::*;
+pub use self::reset::{ResetAnswer, ResetBody};
 pub use crate::body::parse_body;
 pub use crate::costs::CostsBody;
 pub use crate::error_body::{ErrorBody, Fault, RateError};

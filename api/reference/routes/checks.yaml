@@ -18,8 +18,8 @@ paths:
         {"admitted":true,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"revision":1}
         ```
 
-        If the client is exempt from a policy, `limits` omits that policy. If no policy matches, the request is admitted and
-        `limits` is empty.
+        If the client is exempt from a policy, `limits` omits that policy. If no policy matches, the request is admitted,
+        `limits` is empty, and the response has `"unmatched":true`.
 
         A denial has status 429. Here 20 hits can never fit into a limit of 10, so there is no `Retry-After`:
 
@@ -34,6 +34,14 @@ paths:
         {"admitted":false,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"deniedBy":{"policy":"quorate/default","name":"default"},"revision":1}
         ```
 
+        ### Waiting
+
+        With `"wait":"30s"`, a single check waits for quota instead of being denied. It shares the
+        [queue and the rules of reservations](reservations.md#waiting-for-quota), but never waits for slots. The order holds within
+        a node. A node that stops answers its waiting requests with 503 `not_ready`, even if they fail open: send them to another node.
+
+        A retry with the same `id` may have another `wait`. `0s` is the same as no `wait`.
+
         ### Refunds
 
         Negative `hits` return used hits, but not those of an open [reservation](reservations.md). A reservation from the
@@ -42,12 +50,12 @@ paths:
 
         ### Batch requests
 
-        A body can contain up to 1000 `checks` of one caller, without `id` or `partial`. The header `Idempotency-Key` is ignored.
+        A body can contain up to 1000 `checks` of one caller, without `id`, `partial` or `wait`. The header `Idempotency-Key` is ignored.
         The checks are decided separately and in order, and the results have the same order.
 
         ```console
         $ curl 127.0.0.1:20001/v1/check -d '{"checks":[{"descriptors":[[{"key":"client_id","value":"carol"}]]},{"domain":"nobody","descriptors":[[{"key":"client_id","value":"carol"}]]}]}'
-        {"results":[{"admitted":true,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"revision":1},{"admitted":true,"limits":[],"revision":1}]}
+        {"results":[{"admitted":true,"limits":[{"policy":"quorate/default","name":"default","limit":10,"remaining":9,"resetSeconds":60}],"revision":1},{"admitted":true,"limits":[],"unmatched":true,"revision":1}]}
         ```
 
         The status is 200 even if checks are denied, and there are no rate limit headers. The result of a check without a
@@ -61,7 +69,7 @@ paths:
         ### Combined checks
 
         A client can send the checks of unrelated callers as `requests`: up to 1000 bodies of single checks, also with `id` or
-        `partial`. All client libraries do that for concurrent checks. Each check gets the status, headers and body that it would
+        `partial`, but without `wait`. All client libraries do that for concurrent checks. Each check gets the status, headers and body that it would
         get alone, so an invalid or forbidden one fails no other. The responses have the order of the requests, but the checks are
         decided in any order.
 
@@ -127,11 +135,15 @@ paths:
           content: &error
             application/json:
               schema: {$ref: '#/components/schemas/Error'}
+        '408':
+          description: >-
+            The body was too slow, or the client [half-closed its connection](../http.md#requests) while the check waited.
+          content: *error
         '409':
           description: The `id` was used for a different request (`id_reused`). Nothing was charged.
           content: *error
         '413':
-          description: The body is longer than 3,968,000 bytes, or the request touches [too many counters](../size-limits.md#requests).
+          description: The body is longer than 3,968,000 bytes (256 KiB with `wait`), or the request touches [too many counters](../size-limits.md#requests).
           content: *error
         '429':
           description: Denied. Nothing was charged.
@@ -147,7 +159,8 @@ paths:
         '503':
           description: >-
             [No decision in time](../http.md#timeouts-and-unavailability), and the request may have been charged. Or the
-            [memory for idempotency keys](../size-limits.md#stored-state) is full (`memory_full`).
+            [memory for idempotency keys](../size-limits.md#stored-state) is full (`memory_full`). With `wait`, also if the node
+            is stopping (`not_ready`), or a member runs a release before 0.6 (`older_members`).
           content: *error
 
   /v1/report:
@@ -184,4 +197,49 @@ paths:
           content: *error
         '503':
           description: The report was not recorded, or that is unknown, even if the policies fail open. Retry with the same `id`.
+          content: *error
+
+  /v1/reset:
+    post:
+      operationId: reset
+      summary: Deletes a client's hits and blocks in one policy.
+      servers:
+      - {url: 'http://127.0.0.1:20001', description: Data port}
+      - {url: 'http://127.0.0.1:20101', description: Admin port}
+      security: [{token: [reset]}, {token: [policy]}, {}]
+      description: |
+        ```console
+        $ curl 127.0.0.1:20001/v1/reset -d '{"descriptors":[[{"key":"client_id","value":"bob"}]],"policy":"quorate/default"}'
+        {"reset":[{"policy":"quorate/default","name":"default"}],"skipped":[]}
+        ```
+
+        Call it after a [successful login](../../recipes/failed-logins.md), or to [unblock a client](../../recipes/unblock.md). It
+        resets only the policy that it names, so a login cannot clear a shared counter by accident.
+
+        | port | role | resets | in the audit log |
+        |---|---|---|---|
+        | data | `reset` | policies with `blockFor`; with [`RATE_RESET=true`](../settings.md#rate_reset), any policy | no |
+        | admin | `policy` | any policy | yes, with the client's name |
+
+        The response is sent 100 ms after the reset, when all nodes have stopped denying the client.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Reset'}
+            example: {domain: login, descriptors: [[{key: user, value: bob}]], policy: default/logins}
+      responses:
+        '200':
+          description: The policy was reset for this client. An unknown client is not an error.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ResetAnswer'}
+        '400':
+          description: The body is invalid. If `policy` is missing or does not match, the error names up to 20 policies that match.
+          content: *error
+        '404':
+          description: This is the data port, the policy has no `blockFor`, and the node has `RATE_RESET=false`, as on Kubernetes.
+          content: *error
+        '503':
+          description: The reset may or may not have happened, even if the policy fails open. Send it again.
           content: *error

@@ -39,7 +39,7 @@ paths:
         |---|---|---|
         | `admit` | 200 | admitted |
         | `deny` | `deny_status` | denied; nothing was charged |
-        | `refused` | `deny_status` | the request cannot be counted: a header is longer than 256 bytes, is repeated or is not UTF-8 |
+        | `refused` | `deny_status` | the request cannot be counted: a header is longer than 256 bytes, is repeated or is not UTF-8. Or a path has more than 8 KiB, and a `template` of the domain reads it |
         | `unavailable` | `deny_status` | no decision in time, and the policies [fail closed](../policies.md#fail-open-or-fail-closed) or none matches. The request may have been charged |
         | `allow-unavailable` | 200 | no decision in time, and the policies fail open. The request may have been charged |
         | `unavailable` | 503 | this node has not joined a cluster yet |
@@ -58,7 +58,7 @@ paths:
 
         With `AUTHORIZE_DESCRIPTORS=client_id=header:X-Client-Id,path=uri`, a policy can match a prefix of `path` and count by
         `client_id`. Do not count by values that the client can choose. One path has many spellings (`/a`, `//a`, `/%61`), so
-        let the gateway normalize it. Set the header in the component that authenticates the client.
+        match it with a `template`. Set the header in the component that authenticates the client.
 
         Each proxy appends the address of its peer to `X-Forwarded-For`, and the client can write anything before that. So count
         from the right, and list the key in the policy's [`addresses`](../policies.md#ip-addresses). The guides for
@@ -77,7 +77,7 @@ paths:
       - name: timeout
         in: query
         description: How long a decision may take, at most `3s`.
-        schema: {type: string, default: 15ms}
+        schema: {type: string, default: 2s}
       - $ref: '#/components/parameters/GatewayUri'
       responses: &responses
         '200':

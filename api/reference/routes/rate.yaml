@@ -130,7 +130,7 @@ paths:
   /rate/reset:
     post:
       operationId: resetRate
-      summary: Resets all counters that apply to a client.
+      summary: Resets the counters and blocks that apply to a client.
       security: [{token: [reset]}, {}]
       description: |
         ```console
@@ -138,9 +138,9 @@ paths:
         {"result":true}
         ```
 
-        This route is meant for tests and support. If a policy does not count by `client_id`, it resets the quota for all clients
-        that share it, for example a whole tenant. The hits of open [reservations](reservations.md) stay charged, and
-        [accounts](../accounts.md#adjustments) are not reset.
+        This route is meant for tests and support. The hits of open [reservations](reservations.md) stay charged.
+        [Accounts](../accounts.md#adjustments) and policies with `countBy: []` are not reset, and `skipped` lists their limits. To
+        reset one policy, or a client with other keys, use [`/v1/reset`](checks.md#post-v1reset).
 
         The response is sent 100 ms after the reset, when all nodes have stopped denying the client.
       parameters:

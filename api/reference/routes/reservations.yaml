@@ -30,7 +30,10 @@ paths:
         With `wait`, slots are granted in FIFO order. For other limits, each node has its own FIFO queue, and admits the first
         request when enough quota is available for it. A request whose `wait` ends while it is still behind others is denied. A
         request is denied immediately if the quota that it needs would not be available within `wait`, even with an empty queue.
-        Requests without `wait` do not queue.
+        Requests without `wait` do not queue. A node that stops answers its waiting requests with 503 `not_ready`.
+
+        If only open reservations keep a request from fitting, `Retry-After` is at most 5 seconds, and `wait` waits for their
+        settlement.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:

@@ -97,7 +97,7 @@ paths:
 
         ```console
         $ curl 127.0.0.1:20001/v1/usage
-        {"seconds":734,"members":3,"reporting":3,"restarted":0,"policies":[{"policy":"shop/search","hits":5400,"denied":120,"error":0,"clients":[{"client":{"client_id":"acme"},"hits":4100,"denied":120,"nearLimit":800},{"client":{"client_id":"trial-7"},"hits":1300,"denied":0,"nearLimit":0}],"domain":"default"}],"policiesOmitted":0,"hits":5400,"denied":120}
+        {"seconds":734,"members":3,"reporting":3,"restarted":0,"policies":[{"policy":"shop/search","hits":5400,"denied":120,"error":0,"clients":[{"client":{"client_id":"acme"},"hits":4100,"denied":120,"nearLimit":800},{"client":{"client_id":"trial-7"},"hits":1300,"denied":0,"nearLimit":0}],"domain":"default"}],"policiesOmitted":0,"hits":5400,"denied":120,"unmatched":[{"domain":"shop","keys":["usr"],"requests":12}]}
 
         $ curl '127.0.0.1:20001/v1/usage?format=csv'
         policy,client,hits,denied,near_limit,error,reporting,members,restarted,seconds,domain

@@ -17,7 +17,7 @@ macro_rules! add {
 /// The types within these are added with them.
 fn add_requests(generator: &mut SchemaGenerator) {
     add!(generator;
-        http::CheckBody, http::BatchBody, http::CombinedBody, http::ReportBody, http::NewBucket,
+        http::CheckBody, http::BatchBody, http::CombinedBody, http::ReportBody, http::ResetBody, http::NewBucket,
         http::HoldBody, http::SettleBody, http::RenewHoldBody,
         http::BootstrapBody, http::TransferBody, http::SettingsBody,
         accounts::AdjustBody, locks::AcquireBody, locks::RenewBody, locks::RenewOwnerBody,
@@ -31,6 +31,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
         http::RateResult, http::RateStanding, http::RateReset, http::RateError, http::BucketList<'_>, http::Hello,
         http::ClusterAnswer, http::DecommissionAnswer, http::BootstrapAnswer, http::TransferAnswer, http::RaftStats,
         http::BackupHeader, http::RestoreAnswer, http::HealthAnswer, http::ReadinessAnswer,
+        http::ResetAnswer,
         http::PolicyList, http::Written, bindings::BindingList, overrides::OverrideList, overrides::OverrideDigests,
         accounts::PeriodList, accounts::AdjustAnswer, accounts::DeletedAnswer, accounts::EventList,
         accounts::MissedEvents, accounts::AdjustmentList,

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 use super::checks::{CHECKS_MAX, CheckBody, Entry, GivenLimitBody, descriptors, one_hit};
 use crate::body::{BoundedList, parse_body};
 use crate::costs::CostsBody;
+use crate::duration::Duration;
 use crate::error::FieldError;
 use crate::spec::default_domain;
 
@@ -28,6 +29,9 @@ pub enum CheckRequest {
 }
 
 impl CheckRequest {
+    pub const WAIT_NEEDS_SINGLE_CHECK: &str =
+        "wait: one check that waits would delay the others; send it as a single check, outside `checks` and `requests`";
+
     /// Parses a request body. The error names the invalid field.
     ///
     /// # Errors
@@ -42,7 +46,7 @@ impl CheckRequest {
 #[derive(JsonSchema)]
 #[schemars(rename = "Batch", deny_unknown_fields)]
 pub struct BatchBody {
-    /// The checks, without `id` or `partial`. They are decided separately and in order.
+    /// The checks, without `id`, `partial` or `wait`. They are decided separately and in order.
     #[schemars(length(max = CHECKS_MAX))]
     pub checks: Vec<CheckBody>,
 }
@@ -52,7 +56,7 @@ pub struct BatchBody {
 #[derive(JsonSchema)]
 #[schemars(rename = "Combined", deny_unknown_fields)]
 pub struct CombinedBody {
-    /// The checks, also with `id` or `partial`. Each gets the response that it would get alone.
+    /// The checks, also with `id` or `partial`, but without `wait`. Each gets the response that it would get alone.
     #[schemars(length(max = CHECKS_MAX))]
     pub requests: Vec<CheckBody>,
 }
@@ -72,6 +76,7 @@ struct RawCheckRequest {
     #[serde(default)]
     partial: bool,
     id: Option<String>,
+    wait: Option<Duration>,
     #[serde(default, deserialize_with = "checks")]
     requests: Option<Vec<Box<RawValue>>>,
 }
@@ -80,7 +85,7 @@ impl TryFrom<RawCheckRequest> for CheckRequest {
     type Error = String;
 
     fn try_from(raw: RawCheckRequest) -> Result<Self, String> {
-        let RawCheckRequest { checks, domain, descriptors, hits, costs, limit, partial, id, requests } = raw;
+        let RawCheckRequest { checks, domain, descriptors, hits, costs, limit, partial, id, wait, requests } = raw;
         let has_fields_of_one = partial
             || [
                 domain.is_some(),
@@ -102,7 +107,9 @@ impl TryFrom<RawCheckRequest> for CheckRequest {
                 limit,
                 partial,
                 id,
+                wait,
             })),
+            _ if wait.is_some() => Err(Self::WAIT_NEEDS_SINGLE_CHECK.to_owned()),
             (Some(checks), None) if !has_fields_of_one => Ok(Self::Batch { checks }),
             (None, Some(bodies)) if !has_fields_of_one => {
                 Ok(Self::Combined(bodies.into_iter().map(Box::from).collect()))

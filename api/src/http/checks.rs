@@ -37,8 +37,8 @@ pub struct CheckBody {
     #[serde(deserialize_with = "descriptors")]
     #[schemars(length(min = 1, max = DESCRIPTORS_MAX), inner(length(min = 1, max = ENTRIES_MAX)))]
     pub descriptors: Vec<Vec<Entry>>,
-    /// The hits to charge. 0 only reads the quota and is always admitted, unless a policy with [`overdraft:
-    /// Allow`](../policies.md#overdraft-and-expired-reservations) has no quota left. A negative number is a refund.
+    /// The hits to charge. 0 only reads the quota and is always admitted, unless the client is blocked or a policy with
+    /// [`overdraft: Allow`](../policies.md#overdraft-and-expired-reservations) has no quota left. A negative number is a refund.
     #[serde(default = "one_hit")]
     #[schemars(range(min = -HITS_MAX, max = HITS_MAX))]
     pub hits: i64,
@@ -61,6 +61,26 @@ pub struct CheckBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub id: Option<String>,
+    /// How long to wait for quota instead of being denied, at most `1m`. A check never waits for slots, and one that waits
+    /// starts no block. Not in a batch or in combined checks. Needs feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Duration>,
+}
+
+impl CheckBody {
+    /// A check of one hit, without any option.
+    pub fn new(domain: String, descriptors: Vec<Vec<Entry>>) -> Self {
+        Self {
+            domain,
+            descriptors,
+            hits: one_hit(),
+            costs: CostsBody::default(),
+            limit: None,
+            partial: false,
+            id: None,
+            wait: None,
+        }
+    }
 }
 
 /// Hits and costs that were already spent.
@@ -106,7 +126,7 @@ pub fn parse_time(text: &str) -> Result<SpentAt, String> {
 
 impl From<ReportBody> for CheckBody {
     fn from(ReportBody { domain, descriptors, hits, costs, limit, id, time: _ }: ReportBody) -> Self {
-        Self { domain, descriptors, hits, costs, limit, partial: false, id }
+        Self { domain, descriptors, hits, costs, limit, partial: false, id, wait: None }
     }
 }
 
@@ -126,12 +146,9 @@ impl From<CheckBody> for Request {
     fn from(body: CheckBody) -> Self {
         let descriptors = body.descriptors.into_iter().map(|entries| Descriptor {
             entries: entries.into_iter().map(|entry| (entry.key.into(), entry.value.into())).collect(),
-            hits: None,
             limit: body.limit.as_ref().map(|limit| GivenLimit { hits: limit.hits, window_ns: limit.window.as_nanos() }),
             costs: body.costs.0.clone(),
-            has_own_costs: false,
-            is_report: false,
-            time: None,
+            ..Descriptor::default()
         });
         Self { domain: body.domain.into(), descriptors: descriptors.collect(), hits: body.hits }
     }
@@ -185,6 +202,15 @@ pub struct CheckAnswer {
     /// Only in a denial: the limit with the longest wait until a retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied_by: Option<LimitRef>,
+    /// Only in a denial after which a retry can succeed: `Retry-After` in milliseconds, rounded up. Nodes before 0.6 do not
+    /// send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_after_ms: Option<u64>,
+    /// Present only if no policy matches, so that nothing limits the request. Check the spelling of its domain and keys.
+    /// Nodes before 0.6 do not send it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("const" = true))]
+    pub unmatched: bool,
     /// Only if there are any: the units in `costs` that no matching limit has. They were not charged, so check their
     /// spelling.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -286,6 +312,9 @@ pub struct LimitAnswer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub reset_at: Option<String>,
+    /// Only while the limit's `blockFor` blocks the client: seconds until the block ends, rounded up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_seconds: Option<u64>,
 }
 
 /// Names a limit.

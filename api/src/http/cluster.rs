@@ -59,6 +59,10 @@ pub struct ClusterAnswer {
     // Nodes before 0.3 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clocks_agree: Option<bool>,
+    /// Present only if this node's last reload of its policy files has failed. Its log says why.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("const" = true))]
+    pub policy_reload_failed: bool,
 }
 
 /// A hash for each kind of files that a node has loaded; `null` for what it does not use.

@@ -51,7 +51,9 @@ impl PlainChecks {
     pub fn is_parsed_from(&self, body: &[u8]) -> bool {
         use super::{CheckBody, CheckRequest};
 
-        let plain = |check: CheckBody| (!check.partial && check.id.is_none()).then(|| Request::from(check));
+        let plain = |check: CheckBody| {
+            (!check.partial && check.id.is_none() && check.wait.is_none()).then(|| Request::from(check))
+        };
         let parsed = match CheckRequest::parse(body) {
             Ok(CheckRequest::One(check)) => plain(check).map(Self::One),
             Ok(CheckRequest::Batch { checks }) => checks.into_iter().map(plain).collect::<Option<_>>().map(Self::Batch),

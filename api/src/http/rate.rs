@@ -29,8 +29,8 @@ pub struct RateStanding {
 pub struct RateReset {
     /// Always `true`.
     pub result: bool,
-    /// Only if there are any: the limits that were not reset, because only an [adjustment](../accounts.md#adjustments)
-    /// changes an account.
+    /// Only if there are any: the limits that were not reset. These are accounts, which need an
+    /// [adjustment](../accounts.md#adjustments), and the limits of policies with `countBy: []`, which all clients share.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<LimitRef>,
 }

@@ -74,7 +74,10 @@ impl HoldBody {
     /// The check that makes the reservation, and the rest.
     pub fn into_check(self) -> (CheckBody, HoldOptions) {
         let Self { domain, descriptors, hits, costs, limit, partial, id, ttl, owner, slots, wait } = self;
-        (CheckBody { domain, descriptors, hits, costs, limit, partial, id }, HoldOptions { owner, ttl, slots, wait })
+        (
+            CheckBody { domain, descriptors, hits, costs, limit, partial, id, wait: None },
+            HoldOptions { owner, ttl, slots, wait },
+        )
     }
 }
 

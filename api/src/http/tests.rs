@@ -93,6 +93,7 @@ fn answers_are_converted_to_the_documented_json_and_back() {
         reset_seconds: 60,
         reset_at: None,
         overflow_to: None,
+        blocked_seconds: None,
     };
     let answer = CheckAnswer {
         admitted: true,
@@ -100,6 +101,8 @@ fn answers_are_converted_to_the_documented_json_and_back() {
         hold: None,
         limits: vec![limit],
         denied_by: None,
+        retry_after_ms: None,
+        unmatched: false,
         unused_costs: Vec::new(),
         revision: 7,
         unavailable: false,
@@ -147,6 +150,7 @@ fn cluster_answer_is_converted_to_the_documented_json_and_back() {
         keys: KeysAnswer { peers: Some("5a".to_owned()), ..KeysAnswer::default() },
         date: None,
         clocks_agree: None,
+        policy_reload_failed: false,
         feature_level: None,
     };
     let value = json!({"clusterId":"0a","node":"000000000000000a","leader":"ffffffffffffffff","term":2,"revision":3,"members":[

@@ -445,7 +445,8 @@ impl ObservedService {
         let held = HeldBytes::none_of(&self.bodies, &self.free_body_bytes);
         let mut request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
         let mut response = if let Some((doors, sender)) = self.shortcut.for_check(&request, &self.origin) {
-            Box::pin(answer_check(doors, sender, request)).await
+            let stream = (request.version() != Version::HTTP_2).then_some(&self.stream);
+            Box::pin(answer_check(doors, sender, stream, request)).await
         } else if let Some(rate_limits) = self.rate_limits.as_ref().filter(|_| RateLimits::is_for(&request)) {
             rate_limits.answer(request, &self.origin).await?
         } else {

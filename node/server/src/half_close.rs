@@ -61,9 +61,12 @@ impl Connection {
         }
     }
 
-    /// For requests that never wait.
-    pub fn unwatched() -> Self {
-        Self(None)
+    pub fn of(stream: Option<&SharedStream>) -> Self {
+        Self(stream.cloned())
+    }
+
+    pub fn stream(&self) -> Option<&SharedStream> {
+        self.0.as_ref()
     }
 }
 

@@ -73,6 +73,7 @@ async fn decide(node: &Node) {
     late["time"] = "2020-01-01T00:00:00Z".into();
     assert_eq!(send(data, "POST /v1/report", &late).await.json::<Value>()["late"], true);
     send(&mut node.admin_client(), "POST /v1/explain", &check).await;
+    send(data, "POST /v1/reset", &json!({"descriptors": check["descriptors"], "policy": "default/p"})).await;
     let simple = ["POST /rate/increment?client_id=a", "GET /rate/check?client_id=a", "POST /rate/reset?client_id=a"];
     send_all(data, &simple).await;
     send_all(data, &["GET /v1/authorize?timeout=3s", "GET /v1/bindings/default/p/authorize"]).await;

@@ -42,6 +42,7 @@ fn agrees(recorded: &Value, actual: &Value) -> bool {
         (Value::Object(recorded), Value::Object(actual)) => recorded.iter().all(|(name, recorded)| {
             actual.get(name).is_some_and(|actual| match (recorded.as_f64(), actual.as_f64()) {
                 (Some(then), Some(now)) if name.ends_with("Seconds") => (then - now).abs() <= SECONDS_TOLERANCE,
+                (Some(then), Some(now)) if name.ends_with("Ms") => (then - now).abs() <= SECONDS_TOLERANCE * 1000.0,
                 // They are listed by date. Each start sets the wall clock back, so a slower run has another order.
                 _ if name == "adjustments" => agrees(&sorted_by_id(recorded), &sorted_by_id(actual)),
                 _ if recorded.is_array() && (name == "lost" || name == "pending") => {

@@ -50,6 +50,12 @@ async fn client_that_closes_its_sending_side_is_answered_but_waits_in_no_queue()
     let response = close_and_read(waiter).await;
     assert!(response.starts_with("HTTP/1.1 408") && response.contains("keep it open until the response"), "{response}");
     waiting(0).await;
+
+    // It waits for the settlement of the five reservations.
+    let mut check = check_body(&[("client_id", "a")], 90);
+    check["wait"] = "1m".into();
+    let response = close_and_read(send(node, "/v1/check", &check).await).await;
+    assert!(response.starts_with("HTTP/1.1 408"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,10 +4,10 @@ use quorate_harness::client::{limit, policy};
 use quorate_harness::cluster::{Node, TIMEOUT, eventually, run_command};
 use quorate_harness::grpc::{GrpcConnection, RateLimitRequest};
 use quorate_harness::redis::{Connection, start_cluster};
-use quorate_limits::feature_level::LATEST;
+use quorate_limits::feature_level::{EVERYDAY, LATEST};
 use serde_json::{Value, json};
 
-use super::{assert_equal_states, old_nodes, upgrade};
+use super::{assert_equal_states, level_6_fields, old_nodes, upgrade};
 
 async fn status(node: &Node) -> Result<Value, String> {
     Ok(node.client().get("/v1/cluster").await.map_err(|error| error.to_string())?.json())
@@ -42,9 +42,14 @@ async fn new_cluster_with_an_older_founder_has_its_level_until_that_is_upgraded(
     let (_, text) = run_command(&["status", "--server", &new[0].data().to_string()]);
     assert!(text.contains(&format!("{} supports {supported}\n", old.name())), "{text}");
     old.client().expect_admitted("a").await.unwrap();
+    if supported < EVERYDAY {
+        level_6_fields::assert_refused(&new[0], old).await;
+    }
 
     upgrade(old).await;
     wait_for_level(cluster.nodes(), LATEST).await;
+    cluster.leader().await;
+    level_6_fields::assert_accepted(old).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -20,6 +20,7 @@ mod bindings;
 mod invoices;
 mod level_4_state;
 mod level_5_state;
+mod level_6_fields;
 mod levels;
 mod under_load;
 

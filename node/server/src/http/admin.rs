@@ -22,6 +22,7 @@ use quorate_node_replica::membership::bootstrap::NODES_MAX;
 use super::admin_requests::{check_same_name, in_turn, is_yaml, other_cluster, unknown, warnings};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request};
 use super::error_codes::HasCode as _;
+use super::older_members::NewFields;
 use super::overrides::changes::{apply_set, plan_set, refuse_set};
 use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer, bindings};
 
@@ -41,7 +42,8 @@ pub(super) async fn put_policy(
     let mut warnings = warnings(&doors, Owner::Api, (&policies, &[]), |_| false);
     warnings.extend(edit_warnings(&doors, Owner::Api, &policies, |_| false));
     warnings.extend(bindings::warnings(&doors, Owner::Api, (&policies, &[]), |_| false, false));
-    Ok(change(&doors, PolicyChange::Put(Owner::Api, policies), warnings).await)
+    let new_fields = NewFields::of(&policies);
+    Ok(change(&doors, PolicyChange::Put(Owner::Api, policies), &new_fields, warnings).await)
 }
 
 /// `DELETE /v1/policies/{ns}/{name}`: succeeds too if the policy does not exist.
@@ -52,7 +54,7 @@ pub(super) async fn delete_policy(
     let name = PolicyName { namespace, name };
     let mut warnings = edit_warnings(&doors, Owner::Api, &[], |other| *other == name);
     warnings.extend(bindings::warnings(&doors, Owner::Api, (&[], &[]), |other| *other == name, false));
-    change(&doors, PolicyChange::Delete(Owner::Api, vec![name]), warnings).await
+    change(&doors, PolicyChange::Delete(Owner::Api, vec![name]), &NewFields::of(&[]), warnings).await
 }
 
 /// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. It does the same
@@ -102,6 +104,7 @@ pub(super) async fn apply_policies(
         Ok(change) => change,
         Err(refusal) => return Ok(*refusal),
     };
+    let new_fields = NewFields::of(&policies);
     let prune = prune && !has_only_overrides;
     if !bindings.is_empty() || (overrides.is_some() && limiter.commits_sets_whole()) {
         let overrides = overrides.unwrap_or(OverrideChange { owner, put: Vec::new(), delete: Vec::new() });
@@ -109,7 +112,7 @@ pub(super) async fn apply_policies(
             Ok(Ok(outcome)) => to_response(&outcome, warnings),
             Ok(Err(SetRefusal::Overrides(refusal))) => refuse_set(&refusal),
             Ok(Err(SetRefusal::Bindings(refusal))) => bindings::refuse(&refusal),
-            Err(unavailable) => unknown(unavailable.reason),
+            Err(unavailable) => new_fields.failure(unavailable.reason),
         });
     }
     let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
@@ -118,7 +121,7 @@ pub(super) async fn apply_policies(
             apply_set(&doors, overrides, Written { revision, warnings }).await
         }
         (Ok(outcome), _) => to_response(&outcome, warnings),
-        (Err(unavailable), _) => unknown(unavailable.reason),
+        (Err(unavailable), _) => new_fields.failure(unavailable.reason),
     })
 }
 
@@ -198,10 +201,10 @@ fn edit_warnings(
     long_work(|| write_edit_warnings(written, |of, name| of == owner && deletes(name), &doors.node.rules()))
 }
 
-async fn change(doors: &Doors, change: PolicyChange, warnings: Vec<Warning>) -> Response<Body> {
+async fn change(doors: &Doors, change: PolicyChange, new_fields: &NewFields, warnings: Vec<Warning>) -> Response<Body> {
     match doors.node.limiter().change_policies(change, CHANGE_DEADLINE).await {
         Ok(outcome) => to_response(&outcome, warnings),
-        Err(unavailable) => unknown(unavailable.reason),
+        Err(unavailable) => new_fields.failure(unavailable.reason),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::access::{Origin, Sender};
 /// The length of the longest text that a line contains about the state, in characters.
 const STATE_CHARACTERS_MAX: usize = 2000;
 
-/// What a change of accounts has asked for. In a response, it takes the place of the state afterwards.
+/// What a change of accounts or a reset has asked for. In a response, it takes the place of the state afterwards.
 #[derive(Clone)]
 pub(super) struct Audited(pub String);
 
@@ -35,7 +35,7 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
         let names = parts.extract::<Path<Vec<(String, String)>>>().await.map(|Path(names)| names).unwrap_or_default();
         let what = format!("{} {}", parts.method, parts.uri.path());
         let kind = parts.uri.path().split('/').nth(2).unwrap_or_default().to_owned();
-        let state = || if kind == "accounts" { String::new() } else { state(&doors, &names, &kind) };
+        let state = || if kind == "accounts" || kind == "reset" { String::new() } else { state(&doors, &names, &kind) };
         let before = state();
         let response = next.run(Request::from_parts(parts, body)).await;
         let after = response

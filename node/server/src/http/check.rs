@@ -16,20 +16,28 @@ use super::check_json::{Granted, allowed, bounded, is_valid, respond, status_of,
 use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
-use super::{CHECK_BODY_BYTES_MAX, Doors, SharedDoors, answer, combined, holds};
+use super::{BODY_BYTES_MAX, CHECK_BODY_BYTES_MAX, Doors, SharedDoors, answer, combined, holds};
 use crate::access::Sender;
-use crate::half_close::Connection;
+use crate::half_close::{Connection, SharedStream};
 
 pub(super) async fn check(
     State(doors): SharedDoors,
     sender: Sender,
+    connection: Connection,
     headers: CheckHeaders,
     BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
 ) -> Response<Body> {
-    doors.with_role(check_any(&doors, &sender, headers, &body).await)
+    doors.with_role(check_any(&doors, &sender, connection.stream(), headers, &body).await)
 }
 
-async fn check_any(doors: &Doors, sender: &Sender, headers: CheckHeaders, body: &[u8]) -> HandlerResult {
+/// `stream` is watched while a check waits. It is borrowed, so that other checks pay nothing for it.
+pub(super) async fn check_any(
+    doors: &Doors,
+    sender: &Sender,
+    stream: Option<&SharedStream>,
+    headers: CheckHeaders,
+    body: &[u8],
+) -> HandlerResult {
     let CheckHeaders { key, timeout, is_probe } = headers;
     let timeout = timeout.ok_or_else(|| bad_request(CheckHeaders::INVALID_TIMEOUT))?;
     let deadline = timeout.deadline;
@@ -48,7 +56,7 @@ async fn check_any(doors: &Doors, sender: &Sender, headers: CheckHeaders, body: 
         _ => {}
     }
     // Boxed, so that the future of a plain check stays small.
-    Box::pin(check_parsed(doors, sender, key, body, timeout)).await
+    Box::pin(check_parsed(doors, sender, Connection::of(stream), key, body, timeout)).await
 }
 
 /// Answers as if no policy matched, and counts no decision.
@@ -64,12 +72,17 @@ async fn probe(doors: &Doors, deadline: Duration) -> Response<Body> {
 async fn check_parsed(
     doors: &Doors,
     sender: &Sender,
+    connection: Connection,
     key: IdempotencyKey,
     body: &[u8],
     timeout: Timeout,
 ) -> HandlerResult {
     match CheckRequest::parse(body).map_err(bad_request)? {
-        CheckRequest::One(check) => check_one(doors, sender, key.add_to(check), timeout).await,
+        // A body takes the port's memory for as long as its request waits.
+        CheckRequest::One(check) if check.wait.is_some() && body.len() > BODY_BYTES_MAX => {
+            Ok(answer::too_long(BODY_BYTES_MAX))
+        }
+        CheckRequest::One(check) => check_one(doors, sender, &connection, key.add_to(check), timeout).await,
         CheckRequest::Batch { checks } => check_batch(doors, sender, checks, timeout.deadline).await,
         CheckRequest::Combined(_) if key.is_present() => {
             Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
@@ -78,12 +91,18 @@ async fn check_parsed(
     }
 }
 
-async fn check_one(doors: &Doors, sender: &Sender, check: CheckBody, timeout: Timeout) -> HandlerResult {
+async fn check_one(
+    doors: &Doors,
+    sender: &Sender,
+    connection: &Connection,
+    check: CheckBody,
+    timeout: Timeout,
+) -> HandlerResult {
     if let Err(denied) = sender.check_domain(&check.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }
-    if check.partial || check.id.is_some() {
-        return holds::attempt(doors, sender, &Connection::unwatched(), check, None, timeout).await;
+    if check.partial || check.id.is_some() || check.wait.is_some_and(|wait| wait.as_nanos() > 0) {
+        return holds::attempt(doors, sender, connection, check, None, timeout).await;
     }
     Ok(decide_one(doors, &bounded(check).map_err(bad_request)?, timeout.deadline).await)
 }
@@ -102,6 +121,9 @@ async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>, dea
     // All are validated before any is charged, so a refused body has no effect.
     let mut requests = Vec::with_capacity(checks.len());
     for (i, check) in checks.into_iter().enumerate() {
+        if check.wait.is_some() {
+            return Err(bad_request(format!("checks[{i}].{}", CheckRequest::WAIT_NEEDS_SINGLE_CHECK)));
+        }
         if check.partial || check.id.is_some() {
             return Err(bad_request(format!(
                 "checks[{i}]: id and partial are only possible in a single check, or in `requests` in place of `checks`"

@@ -1,5 +1,7 @@
 //! Checks and their verdicts as JSON, for single checks, batches and reservations.
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckAnswer, CheckBody, HoldAnswer};
@@ -86,6 +88,7 @@ pub(super) fn write_answer(json: &mut Vec<u8>, request: &Request, verdict: &Verd
         json.optional(r#","overflowTo":"#, limit.overflow_to);
         json.number(r#","resetSeconds":"#, whole_seconds(limit.reset));
         json.optional(r#","resetAt":"#, limit.reset_at.map(|date| date.to_string()).as_ref());
+        json.optional(r#","blockedSeconds":"#, limit.blocked.map(whole_seconds).as_ref());
         json.raw("},");
     }
     json.close("]");
@@ -93,10 +96,19 @@ pub(super) fn write_answer(json: &mut Vec<u8>, request: &Request, verdict: &Verd
         json.raw(r#","deniedBy":"#);
         write_name(&mut json, &limit);
         json.raw("}");
+        json.optional(r#","retryAfterMs":"#, headers::retry_after(verdict).map(whole_milliseconds).as_ref());
+    }
+    if verdict.is_unmatched() {
+        json.raw(r#","unmatched":true"#);
     }
     json.optional(r#","unusedCosts":"#, Some(&verdict.unused_costs(request)).filter(|units| !units.is_empty()));
     json.number(r#","revision":"#, verdict.revision);
     json.raw("}");
+}
+
+/// Rounds up, like `Retry-After`.
+fn whole_milliseconds(span: Duration) -> u64 {
+    span.as_nanos().div_ceil(1_000_000).try_into().unwrap_or(u64::MAX)
 }
 
 /// Begins an object with the fields `policy` and `name`.
@@ -125,6 +137,8 @@ pub(super) fn allowed(revision: u64) -> CheckAnswer {
         hold,
         limits: Vec::new(),
         denied_by,
+        retry_after_ms: None,
+        unmatched: false,
         unused_costs: Vec::new(),
         revision,
         unavailable: true,

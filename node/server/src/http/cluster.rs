@@ -12,7 +12,7 @@ use quorate_node_network::security::{GossipKeys, TlsSource};
 use quorate_node_replica::node::ClusterStatus;
 use tokio::sync::watch;
 
-use super::{SharedDoors, answer};
+use super::{Doors, SharedDoors, answer};
 
 /// The certificates and keys that the node has loaded.
 #[derive(Default)]
@@ -35,10 +35,10 @@ impl LoadedKeys {
 
 /// `GET /v1/cluster`. On a node that has not joined a cluster, the cluster id and the list of members are empty.
 pub(super) async fn cluster(State(doors): SharedDoors) -> Response<Body> {
-    answer::json(StatusCode::OK, &to_answer(doors.node.survey().await, &doors.keys))
+    answer::json(StatusCode::OK, &to_answer(doors.node.survey().await, &doors))
 }
 
-fn to_answer(status: ClusterStatus, keys: &LoadedKeys) -> ClusterAnswer {
+fn to_answer(status: ClusterStatus, doors: &Doors) -> ClusterAnswer {
     let members = status.members.into_iter().map(|member| MemberAnswer {
         name: member.name,
         id: HexId(member.id),
@@ -68,8 +68,9 @@ fn to_answer(status: ClusterStatus, keys: &LoadedKeys) -> ClusterAnswer {
             waits: report.waits.into_iter().map(|(reason, message)| WaitAnswer { reason, message }).collect(),
         }),
         leases: status.leases,
-        keys: keys.to_answer(),
+        keys: doors.keys.to_answer(),
         date: status.date.map(|date| date.to_string()),
         clocks_agree: (status.date.is_some() || !status.clocks_agree).then_some(status.clocks_agree),
+        policy_reload_failed: doors.metrics.policy_reload().has_failed(),
     }
 }

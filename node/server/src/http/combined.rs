@@ -76,6 +76,9 @@ fn parse(rules: &Rules, sender: &Sender, body: &str, timeout: Timeout) -> Result
         return Err(invalid("each of `requests` must be a single check, with `descriptors`".to_owned()));
     };
     sender.check_domain(&check.domain).map_err(|denied| refuse(&denied, Callers::Clients))?;
+    if check.wait.is_some() {
+        return Err(invalid(CheckRequest::WAIT_NEEDS_SINGLE_CHECK.to_owned()));
+    }
     let (key, is_partial) = (request_key(rules, sender, &check, None).map_err(invalid)?, check.partial);
     let is_patient = timeout.is_patient(&check);
     Ok(CombinedCheck { request: bounded(check).map_err(invalid)?, is_partial, key, is_patient })

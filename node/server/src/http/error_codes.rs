@@ -18,7 +18,7 @@ impl HasCode for UnavailableReason {
         match self {
             Self::NotJoined => ErrorCode::NotJoined,
             Self::Removed => ErrorCode::Removed,
-            Self::AwaitsPolicies => ErrorCode::NotReady,
+            Self::AwaitsPolicies | Self::Stopping => ErrorCode::NotReady,
             Self::Deadline => ErrorCode::DeadlineExceeded,
             Self::NoDate => ErrorCode::NoDate,
             Self::Overloaded => ErrorCode::Overloaded,
@@ -150,7 +150,7 @@ mod tests {
         let too_large = TooLarge(quorate_limits::TooLarge { bytes: 2, max: 1 });
         let refused = [NotJoined, Removed, AwaitsPolicies, NoDate, Overloaded, CountersFull, DiskFull, OlderMembers];
         let uncertain = [ErrorCode::DeadlineExceeded, ErrorCode::OutcomeUnknown, ErrorCode::Internal];
-        for reason in refused.into_iter().chain([too_large, Deadline, OutcomeLost, Interrupted, Internal]) {
+        for reason in refused.into_iter().chain([Stopping, too_large, Deadline, OutcomeLost, Interrupted, Internal]) {
             assert_eq!(uncertain.contains(&reason.code()), reason.may_have_taken_effect(), "{reason:?}");
         }
     }

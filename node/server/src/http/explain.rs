@@ -2,6 +2,7 @@
 //! nothing.
 
 mod binding;
+mod blocks;
 mod conditions;
 mod hints;
 
@@ -81,7 +82,7 @@ pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, ur
     }
     let domain = question.domain().to_owned();
     let Question { hits, costs, entries, .. } = question;
-    let check = CheckBody { domain, descriptors: vec![entries], hits, costs, limit: None, partial: false, id: None };
+    let check = CheckBody { hits, costs, ..CheckBody::new(domain, vec![entries]) };
     answer(&doors, &sender, check).await
 }
 
@@ -130,6 +131,8 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
     });
     let others: Vec<_> = others.collect();
     let mut summary = summary(verdict, request) + &about_leases(verdict);
+    summary.extend(blocks::about_new_block(verdict));
+    summary.extend(hints::about_shared_counter(verdict));
     let unused = verdict.unused_costs(request);
     summary.extend(unused.iter().map(|unit| format!(" No matching limit has the unit {unit:?}; check its spelling.")));
     if policies.is_empty() && others.is_empty() {
@@ -211,6 +214,7 @@ fn explained(report: &LimitReport<'_>, limit: &Limit) -> ExplainedLimit {
         exceeded: report.exceeded,
         reset_seconds: whole_seconds(report.reset),
         reset_at: report.reset_at.map(|date| date.to_string()),
+        blocked_seconds: report.blocked.map(whole_seconds),
         retry_seconds: report.retry.filter(|retry| !retry.is_zero()).map(whole_seconds),
     }
 }
@@ -300,7 +304,8 @@ fn summary(verdict: &Verdict, request: &Request) -> String {
                     format!("; it admits the request in {}{date}", rough(whole_seconds(retry)))
                 }
             };
-            format!("Denied: {} has {}{when}.", name(&limit), left(&limit))
+            let state = blocks::state(&limit).unwrap_or_else(|| format!("has {}", left(&limit)));
+            format!("Denied: {} {state}{when}.", name(&limit))
         },
     )
 }

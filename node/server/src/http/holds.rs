@@ -1,4 +1,4 @@
-//! `/v1/holds`: reservations, which are charged first and settled later. And checks that are charged once for each id.
+//! `/v1/holds`: reservations, which are charged first and settled later. And checks that wait, or are charged once for each id.
 
 use std::sync::Arc;
 use std::time::{Duration as StdDuration, Instant};
@@ -18,7 +18,9 @@ use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{
     Override, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX,
 };
-use quorate_node_replica::admission::{AttemptOptions, AttemptResult, AttemptVerdict, Reservation, Unavailable};
+use quorate_node_replica::admission::{
+    AttemptOptions, AttemptResult, AttemptVerdict, Reservation, Unavailable, UnavailableReason,
+};
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::check_headers::Timeout;
@@ -26,7 +28,7 @@ use super::check_json::{self, Granted, bounded, status_of};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
-use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
+use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, older_members};
 use crate::access::Sender;
 use crate::half_close::Connection;
 use crate::request_bounds::HITS_MAX;
@@ -92,12 +94,16 @@ fn reservation(options: HoldOptions, request: &Request, rules: &Rules) -> Result
     if !(1..=SLOTS_MAX).contains(&slots) {
         return Err(format!("slots: {slots} is out of bounds; give 1 to {SLOTS_MAX}"));
     }
-    let wait = wait.map_or(Ok(StdDuration::ZERO), |wait| span("wait", wait, (StdDuration::ZERO, WAIT_MAX)))?;
+    let wait = bounded_wait(wait)?;
     let owner = owner.map(|owner| text("owner", &owner, NAME_BYTES_MAX)).transpose()?;
     Ok(Reservation { ttl, slots, wait, owner })
 }
 
-/// What identifies the repetitions of a check or a reservation, if it has an id.
+fn bounded_wait(wait: Option<quorate_api::Duration>) -> Result<StdDuration, String> {
+    wait.map_or(Ok(StdDuration::ZERO), |wait| span("wait", wait, (StdDuration::ZERO, WAIT_MAX)))
+}
+
+/// What identifies the repetitions of a check or a reservation, if it has an id. `check` must have no `wait`.
 pub(super) fn request_key(
     rules: &Rules,
     sender: &Sender,
@@ -112,31 +118,42 @@ pub(super) fn request_key(
     Ok(Some(rules.request_key(sender.name(), &check.domain, &id, &content)))
 }
 
-/// Decides a check that has an id, may be charged partly, or is a reservation.
+/// Decides a check that has an id, waits, may be charged partly, or is a reservation.
 pub(super) async fn attempt(
     doors: &Doors,
     sender: &Sender,
     connection: &Connection,
-    check: CheckBody,
+    mut check: CheckBody,
     hold: Option<HoldOptions>,
     timeout: Timeout,
 ) -> HandlerResult {
     let since = Instant::now();
     let rules = doors.node.rules();
+    let check_wait = bounded_wait(check.wait.take()).map_err(bad_request)?;
     let key = request_key(&rules, sender, &check, hold.as_ref()).map_err(bad_request)?;
     let (is_partial, is_patient) = (check.partial, timeout.is_patient(&check));
     let request = bounded(check).map_err(bad_request)?;
     let is_reservation = hold.is_some();
     let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;
-    let wait = reservation.as_ref().map_or(StdDuration::ZERO, |reservation| reservation.wait);
+    let wait = reservation.as_ref().map_or(check_wait, |reservation| reservation.wait);
     let options = AttemptOptions { is_partial, key, reservation, is_patient };
-    let outcome = doors.node.limiter().attempt(&request, options, timeout.deadline);
+    let limiter = doors.node.limiter();
+    let outcome = async {
+        if check_wait.is_zero() {
+            limiter.attempt(&request, options, timeout.deadline).await
+        } else {
+            limiter.check_and_wait(&request, options, check_wait, timeout.deadline).await
+        }
+    };
     let outcome = match connection.wait_for(wait, outcome).await {
+        Ok(Err(Unavailable { reason: UnavailableReason::OlderMembers, .. })) if !check_wait.is_zero() => {
+            return Ok(older_members::refuse("a check with wait"));
+        }
         Ok(outcome) => outcome,
         Err(closed) => return Ok(closed.into_response()),
     };
     if !wait.is_zero() {
-        doors.metrics.waited("hold", since.elapsed());
+        doors.metrics.waited(if is_reservation { "hold" } else { "check" }, since.elapsed());
     }
     // A client that has agreed to wait does not make the decision slow.
     let since = since + wait.min(since.elapsed());

@@ -51,12 +51,14 @@ mod json_writer;
 mod locks;
 mod masked_ids;
 mod not_found;
+mod older_members;
 mod overrides;
 mod policies;
 mod query;
 mod rate;
 mod rendered_list;
 mod report;
+mod reset;
 mod restore;
 mod scrapes;
 mod settings;
@@ -141,7 +143,7 @@ pub struct Doors {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DoorSettings {
-    /// Whether `POST /rate/reset` is served.
+    /// Whether the data port resets any policy. Otherwise it resets only those with `blockFor`, at `/v1/reset`.
     pub rate_reset: bool,
     /// Whether the page at `/ui` is served.
     pub ui: bool,
@@ -157,6 +159,7 @@ impl Default for DoorSettings {
 
 impl Doors {
     pub fn new(node: Arc<Node<Tokio>>, metrics: Arc<Metrics>, settings: DoorSettings, keys: LoadedKeys) -> Arc<Self> {
+        node.report_decision_times(metrics.seconds.clone());
         let caller = |api| Caller::of(api, &node, &metrics);
         Arc::new(Self {
             callers: caller("http"),
@@ -208,10 +211,11 @@ impl Doors {
             ))
             .merge(guard(access, Role::Hold, Callers::Clients, locks::routes().merge(holds::routes())))
             .merge(decide(Callers::Gateways, authorize::routes()));
+        let mut resets = Router::new().route("/v1/reset", post(reset::for_client));
         if self.settings.rate_reset {
-            let reset = Router::new().route("/rate/reset", post(rate::reset));
-            routes = routes.merge(guard(access, Role::Reset, Callers::Clients, reset));
+            resets = resets.route("/rate/reset", post(rate::reset));
         }
+        routes = routes.merge(guard(access, Role::Reset, Callers::Clients, resets));
         if self.settings.ui {
             routes = routes.merge(ui::routes()).route("/", any(not_found::top)).route("/ui/", any(not_found::page));
         }
@@ -249,6 +253,7 @@ impl Doors {
             .route("/v1/overrides/{namespace}/{name}", put(overrides::changes::put).delete(overrides::changes::delete))
             .route("/v1/overrides:batch", post(overrides::changes::batch))
             .route("/v1/bindings/{namespace}/{name}", put(bindings::put).delete(bindings::delete))
+            .route("/v1/reset", post(reset::for_admin))
             .route("/v1/buckets/{name}", delete(bucket::delete));
         let members = Router::new()
             .route("/v1/cluster/members/{id}/decommission", put(admin::decommission))

@@ -20,6 +20,7 @@ fn missing(method: &Method, uri: &Uri) -> String {
 pub(super) async fn not_found(method: Method, uri: Uri) -> Response<Body> {
     let hint = match uri.path() {
         "/" | "/ui" | "/ui/" => "The data port has a page at /ui if UI=true",
+        "/rate/reset" => "The data port has it if RATE_RESET=true, and the admin port always has POST /v1/reset",
         path if ["/v1/locks", "/v1/owners", "/v1/holds", "/v1/check", "/v1/report", "/rate/"]
             .iter()
             .any(|it| path.starts_with(it)) =>

@@ -3,15 +3,16 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
-use quorate_api::http::{ErrorCode, LimitRef, RateError, RateReset, policy_ref};
+use quorate_api::http::{ErrorCode, RateError, RateReset};
 use quorate_api::spec::DEFAULT_DOMAIN;
-use quorate_limits::{OnUnavailable, Request, Rules};
-use quorate_node_replica::admission::{Consistency, LimitReport, Unavailable, Verdict};
+use quorate_limits::{OnUnavailable, Policy, Request, Rules};
+use quorate_node_replica::admission::{Consistency, ResetLimits, Unavailable, Verdict};
 
 use super::answer;
 use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
+use super::reset::limit_refs;
 use super::{DECISION_DEADLINE, Doors, SharedDoors};
 use crate::access::Sender;
 use crate::headers;
@@ -58,7 +59,7 @@ pub(super) async fn reset(State(doors): SharedDoors, sender: Sender, uri: Uri) -
         Err(refusal) => return *refusal,
     };
     match doors.node.limiter().reset(&request, DECISION_DEADLINE).await {
-        Ok(verdict) => wrong_domain(&doors.node.rules(), &request).unwrap_or_else(|| was_reset(&verdict)),
+        Ok(limits) => wrong_domain(&doors.node.rules(), &request).unwrap_or_else(|| was_reset(limits)),
         // Policies do not apply here: no `onUnavailable` can say whether the reset happened.
         Err(unavailable) => unavailable_answer(&unavailable),
     }
@@ -86,12 +87,19 @@ fn wrong_domain(rules: &Rules, request: &Request) -> Option<Response<Body>> {
     let domain = &request.domain;
     let is_useful = domain == DEFAULT_DOMAIN
         || !rules.match_request(request).charges.is_empty()
-        || rules.unmatched(request).any(|policy| policy.count_by.iter().all(|key| key == "client_id"));
+        || rules.unmatched(request).any(is_for_client_ids);
     (!is_useful).then(|| {
         refused(&format!(
             "No policy of the domain {domain:?} counts by client_id alone; check its spelling, or use /v1/check."
         ))
     })
+}
+
+fn is_for_client_ids(policy: &Policy) -> bool {
+    if policy.count_by.is_empty() {
+        return policy.matches.iter().all(|condition| condition.key == "client_id");
+    }
+    policy.count_by.iter().all(|key| key == "client_id")
 }
 
 /// A request for the client in the query, in the default domain.
@@ -142,15 +150,8 @@ fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Body> {
     response
 }
 
-/// Names the limits that were skipped, because only `adjust` corrects an account.
-fn was_reset(verdict: &Verdict) -> Response<Body> {
-    let skipped = verdict.limits().filter(LimitReport::is_skipped);
-    let skipped: Vec<_> =
-        skipped.map(|it| LimitRef { policy: policy_ref(it.policy), name: it.name.to_owned() }).collect();
-    if skipped.is_empty() {
-        return answer::raw(StatusCode::OK, TRUE);
-    }
-    answer::json(StatusCode::OK, &RateReset { result: true, skipped })
+fn was_reset(limits: ResetLimits) -> Response<Body> {
+    answer::json(StatusCode::OK, &RateReset { result: true, skipped: limit_refs(limits.skipped) })
 }
 
 fn checked(verdict: &Verdict) -> Response<Body> {

@@ -7,16 +7,16 @@ use std::sync::Arc;
 
 use axum::BoxError;
 use axum::body::{Body, Bytes, HttpBody};
-use axum::extract::State;
 use axum::http::{Method, Request, Response, Version};
 use futures::future::BoxFuture;
 use quorate_node_network::security::Role;
 
-use super::answer::read;
+use super::answer::{BoundedBody, read};
 use super::check_headers::CheckHeaders;
 use super::guard::Callers;
-use super::{Doors, authorize, check, rate};
+use super::{CHECK_BODY_BYTES_MAX, Doors, authorize, check, rate};
 use crate::access::{Access, Origin, Sender};
+use crate::half_close::SharedStream;
 
 /// The data port's shortcut. Empty for other ports.
 #[derive(Clone, Default)]
@@ -66,14 +66,19 @@ impl Shortcut {
 }
 
 /// The response to `POST /v1/check`.
-pub(crate) async fn answer_check<B>(doors: &Arc<Doors>, sender: Sender, request: Request<B>) -> Response<Body>
+pub(crate) async fn answer_check<B>(
+    doors: &Doors,
+    sender: Sender,
+    stream: Option<&SharedStream>,
+    request: Request<B>,
+) -> Response<Body>
 where
     B: HttpBody<Data = Bytes> + Send,
     B::Error: Into<BoxError>,
 {
     let headers = CheckHeaders::of(request.headers());
-    match read(request.into_body()).await {
-        Ok(body) => check::check(State(Arc::clone(doors)), sender, headers, body).await,
+    match read::<_, CHECK_BODY_BYTES_MAX>(request.into_body()).await {
+        Ok(BoundedBody(body)) => doors.with_role(check::check_any(doors, &sender, stream, headers, &body).await),
         Err(refusal) => refusal,
     }
 }

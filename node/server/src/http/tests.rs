@@ -138,6 +138,11 @@ async fn ready_node_reports_its_status() {
     let stats = get(&alone.data, "/raft/stats").await.json();
     assert_eq!((&stats["result"], &stats["stats"]["state"]), (&json!(true), &json!("Leader")));
     assert!(stats["stats"].as_object().unwrap().values().all(Value::is_string), "{stats}");
+    assert!(cluster.get("policyReloadFailed").is_none(), "{cluster}");
+    alone.doors.metrics.policy_reload().set_failed(true);
+    assert_eq!(get(&alone.data, "/v1/cluster").await.json()["policyReloadFailed"], true);
+    let metrics = get(&alone.data, "/metrics").await.body;
+    assert!(String::from_utf8_lossy(&metrics).contains("\nquorate_policy_reload_failed 1\n"));
     alone.node.drain().await;
     let draining = get(&alone.data, "/ready").await;
     assert_eq!(draining.status.as_u16(), 503);
@@ -363,6 +368,7 @@ const ROUTES: &[(&str, &str, &[&str])] = &[
     ("GET", "/raft/stats", &[DATA]),
     ("POST", "/v1/check", &[DATA]),
     ("POST", "/v1/report", &[DATA]),
+    ("POST", "/v1/reset", &[DATA, ADMIN]),
     ("POST", "/v1/holds", &[DATA]),
     ("GET", "/v1/holds/{id}", &[DATA]),
     ("DELETE", "/v1/holds/{id}", &[DATA]),

@@ -23,7 +23,9 @@ fn to_answer(request: &Request, verdict: &Verdict) -> CheckAnswer {
 fn fields_missing_in(object: &Value, schema: &str) -> Vec<String> {
     let document: Value = serde_json::from_str(include_str!("../openapi.json")).unwrap();
     let described = document["components"]["schemas"][schema]["properties"].as_object().unwrap();
-    described.keys().filter(|name| object.get(name).is_none()).cloned().collect()
+    let mut missing: Vec<_> = described.keys().filter(|name| object.get(name).is_none()).cloned().collect();
+    missing.sort();
+    missing
 }
 
 #[test]
@@ -44,9 +46,9 @@ fn answer_has_every_optional_field_in_its_place() {
         "unusedCosts": ["usd"], "revision": 1,
     });
     assert_eq!(serde_json::to_value(answer_with(&request, &verdict, &granted)).unwrap(), expected);
-    // The next tests have these three. Any other is a field that was added to the type, but not to the writer.
-    assert_eq!(fields_missing_in(&expected, "CheckAnswer"), ["deniedBy", "unavailable"]);
-    assert_eq!(fields_missing_in(&expected["limits"][0], "LimitState"), ["overflowTo"]);
+    // The next tests have these. Any other is a field that was added to the type, but not to the writer.
+    assert_eq!(fields_missing_in(&expected, "CheckAnswer"), ["deniedBy", "retryAfterMs", "unavailable", "unmatched"]);
+    assert_eq!(fields_missing_in(&expected["limits"][0], "LimitState"), ["blockedSeconds", "overflowTo"]);
 }
 
 #[test]
@@ -84,6 +86,19 @@ fn denial_names_the_limit_that_denies_longest() {
     assert_eq!(denied_by(vec![exceeded(0, Some(1)), exceeded(0, Some(9)), admits(1, 99)]).as_deref(), Some("b"));
     assert_eq!(denied_by(vec![exceeded(9, None), exceeded(0, Some(9)), admits(1, 99)]).as_deref(), Some("a"));
     assert_eq!(denied_by(vec![admits(1, 1), admits(1, 1), admits(1, 1)]), None);
+}
+
+#[test]
+fn denial_has_its_block_and_its_wait_rounded_up_unless_no_wait_helps() {
+    let of = |state| to_answer(&Request::of_client("a"), &verdict(vec![policy("p", &[("a", 5, 1000)])], vec![state]));
+    let blocked = of(LimitState { retry_ns: 1_500_000_001, blocked_seconds: 2, ..exceeded(0, None) });
+    assert_eq!((blocked.retry_after_ms, blocked.limits[0].blocked_seconds), (Some(1501), Some(2)));
+    assert_eq!(of(exceeded(5, None)).retry_after_ms, None);
+}
+
+#[test]
+fn answer_without_a_policy_is_unmatched() {
+    assert!(to_answer(&Request::of_client("a"), &verdict(vec![], vec![])).unmatched);
 }
 
 #[tokio::test]

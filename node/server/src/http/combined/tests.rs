@@ -48,6 +48,10 @@ async fn single(node: &SingleNode, body: &Value) -> Value {
 
 /// Hides how many seconds of the day have passed, which depends on the speed of the machine.
 fn without_seconds(response: &Value) -> String {
+    let mut response = response.clone();
+    if let Some(wait) = response.pointer_mut("/body/retryAfterMs") {
+        *wait = wait.as_u64().unwrap().div_ceil(1000).into();
+    }
     let text = response.to_string();
     let recent = (86_340..=86_400).map(|seconds| seconds.to_string());
     recent.fold(text, |text, seconds| text.replace(&seconds, "DAY"))

@@ -6,8 +6,8 @@ use axum::http::StatusCode;
 use quorate_api::bindings::{ExplainedBinding, ExplainedKey};
 use quorate_api::http::{CheckBody, CostsBody, Entry, ErrorCode, policy_ref};
 use quorate_api::{BindingDocument, binding_warnings};
-use quorate_limits::binding::{Binding, BindingKey, BindingLookup, BindingRef, KeySource};
-use quorate_limits::{KeyValue, Level, Policy, PolicyName, Rules};
+use quorate_limits::binding::{Binding, BindingLookup, BindingRef, KeySource};
+use quorate_limits::{Descriptor, KeyValue, Level, PATH_BYTES_MAX, Policy, PolicyName, Rules};
 
 use super::{Question, explain_request};
 use crate::access::Sender;
@@ -94,13 +94,22 @@ async fn explain_found(
         return Err(bad_request(format!("domain: binding {name} has the domain {domain:?}; leave it out")));
     }
     values.check(binding).map_err(bad_request)?;
-    let entries = values.entries(binding, doors.node.feature_level()).map_err(bad_request)?;
+    let Descriptor { entries, whole_paths, .. } =
+        values.descriptor(binding, doors.node.feature_level()).map_err(bad_request)?;
     // The values are bounded already, and the stand-in for a long one is longer than a check may send.
     let keys = entries.iter().map(|(key, _)| Entry { key: key.to_string(), value: String::new() }).collect();
     let (hits, costs) = (question.hits, with_reserves(binding, &question.costs));
-    let check = CheckBody { domain, descriptors: vec![keys], hits, costs, limit: None, partial: false, id: None };
+    let check = CheckBody { hits, costs, ..CheckBody::new(domain, vec![keys]) };
     let mut request = bounded(check).map_err(bad_request)?;
-    request.descriptors.iter_mut().for_each(|descriptor| descriptor.entries = entries.as_slice().into());
+    if let Some(descriptor) = request.descriptors.first_mut() {
+        descriptor.entries.clone_from(&entries);
+        descriptor.whole_paths = whole_paths;
+    }
+    if doors.node.rules().has_too_long_path(&request) {
+        return Err(bad_request(format!(
+            "the path has more than {PATH_BYTES_MAX} bytes and its domain has templates, so binding {name} denies the request; give a shorter path"
+        )));
+    }
     explain_request(doors, sender, request, |answer, rules| {
         answer.summary.extend(about_empty_values(&entries));
         answer.binding = Some(describe(binding, &entries, rules));
@@ -178,19 +187,23 @@ impl GivenValues<'_> {
     }
 
     /// The descriptor, by the rules that hold for a gateway's requests.
-    fn entries(&self, binding: &Binding, level: Level) -> Result<Vec<KeyValue>, String> {
+    fn descriptor(&self, binding: &Binding, level: Level) -> Result<Descriptor, String> {
         let only_route = binding.route_names().next().filter(|_| binding.routes.len() == 1).map(|it| policy_ref(&it));
         let route = self.route.or(only_route.as_deref());
-        let entries = |key: &BindingKey| {
+        let mut descriptor = Descriptor::default();
+        for key in &binding.keys {
             let given = self.given.iter().find(|entry| Self::key(entry) == key.key).map(|entry| entry.value.as_str());
             let value = given.or(route.filter(|_| key.source == KeySource::Route)).unwrap_or_default();
             if matches!(key.source, KeySource::HeaderDigest(_)) {
-                return Ok(vec![(key.key.as_str().into(), value.into())]);
+                descriptor.entries.push((key.key.as_str().into(), value.into()));
+                continue;
             }
-            template::descriptor(slice::from_ref(key), &OneValue(value), level)
-                .map(|descriptor| descriptor.entries.into_vec())
-        };
-        Ok(binding.keys.iter().map(entries).collect::<Result<Vec<_>, _>>()?.concat())
+            let Descriptor { entries, whole_paths, .. } =
+                template::descriptor(slice::from_ref(key), &OneValue(value), level)?;
+            descriptor.entries.extend(entries);
+            whole_paths.iter().for_each(|(key, path)| descriptor.whole_paths.add(key, path));
+        }
+        Ok(descriptor)
     }
 }
 

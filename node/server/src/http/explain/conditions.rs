@@ -22,6 +22,9 @@ fn test(domain: &str, key: &str, value: &ValueMatch, is_positive: bool) -> Strin
         ValueMatch::Suffix(text) => ("ends with", "does not end with", quoted(text)),
         ValueMatch::In(texts) => ("is one of", "is none of", list(texts, quoted)),
         ValueMatch::Cidr(networks) => ("is in", "is not in", list(networks, ToString::to_string)),
+        ValueMatch::Template(template) => {
+            ("matches the template", "does not match the template", format!("{:?}", template.as_str()))
+        }
         ValueMatch::Any => ("is", "is not", "present".to_owned()),
         ValueMatch::Not(inner) => return test(domain, key, inner, !is_positive),
     };

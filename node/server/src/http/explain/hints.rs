@@ -12,6 +12,7 @@ use quorate_node_replica::built_in_policies::shown_value;
 
 use crate::access::Sender;
 use crate::address_list::{REMEDY, is_address, is_list};
+use crate::http::check_json::denied_by;
 
 const UNUSED_OVERRIDES_MAX: usize = 3;
 
@@ -31,6 +32,15 @@ pub(super) fn about_domains(domain: &str, others: &[String]) -> Option<String> {
     let others: Vec<_> = others.iter().map(|other| format!("{other:?}")).collect();
     (!others.is_empty())
         .then(|| format!(" This holds for the domain {domain:?}; the client also has limits in {}.", others.join(", ")))
+}
+
+/// A client may be denied although it has sent nothing.
+pub(super) fn about_shared_counter(verdict: &Verdict) -> Option<String> {
+    let (.., policy) = verdict.rules().find(denied_by(verdict)?.policy)?;
+    policy
+        .count_by
+        .is_empty()
+        .then(|| format!(" All clients share that limit, because {} has countBy: [].", policy_ref(&policy.name)))
 }
 
 /// An id such as `dGVhbQ==` looks like a key with a value to programs that accept both. This notices if a policy would

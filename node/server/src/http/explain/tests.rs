@@ -195,3 +195,40 @@ async fn explanation_equals_the_decision_that_follows_and_changes_nothing() {
     assert!((2000..8000).contains(&denied), "{denied} of 10000 were denied");
     assert_eq!(exceeded.len(), 4, "each policy was exceeded: {exceeded:?}");
 }
+
+#[test]
+fn summary_names_a_block_and_the_block_that_the_request_would_start() {
+    let of = |state| {
+        let mut logins = policy("p", &[("a", 5, 60_000)]);
+        logins.limits[0].block_ns = 900_000_000_000;
+        to_answer(&Request::of_client("a"), &verdict(vec![logins], vec![state]), &Sender::default())
+    };
+    let blocked = of(quorate_limits::LimitState { blocked_seconds: 720, ..exceeded(0, Some(720_000)) });
+    assert_eq!(blocked.policies[0].limits[0].blocked_seconds, Some(720));
+    assert_eq!(
+        blocked.summary,
+        "Denied: the limit a of test/p has blocked this client for another 12 min; it admits the request in 12 min."
+    );
+    assert!(of(exceeded(0, Some(1000))).summary.ends_with("without wait, would start a block of 15 min."));
+    assert!(!of(exceeded(5, None)).summary.contains("block"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn template_is_quoted_and_reads_the_whole_path_of_a_binding() {
+    let alone = SingleNode::ready().await;
+    let conditions = json!([{"key": "path", "template": "/users/{id}/export"}]);
+    put(&alone, "exports", json!({"match": conditions, "countBy": [], "limits": [{"limit": 1, "window": "1h"}]})).await;
+    let others = explained(&alone, "path=/users").await["others"].take();
+    let reason = r#"it applies only if path matches the template "/users/{id}/export", and here it is "/users""#;
+    assert!(others.as_array().unwrap().iter().any(|other| other["reason"] == reason), "{others}");
+    let summary = explained(&alone, "path=/users/7/export&hits=2").await["summary"].to_string();
+    assert!(summary.contains("All clients share that limit, because default/exports has countBy: []."), "{summary}");
+
+    let spec = json!({"keys": [{"key": "path", "from": "Path"}]});
+    let binding =
+        json!({"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaBinding", "metadata": {"name": "b"}, "spec": spec});
+    assert_eq!(ask(&alone.admin, Method::PUT, "/v1/bindings/default/b", binding.to_string()).await.status, 200);
+    let query = |bytes| format!("binding=default/b&path=/users/{}/export", "7".repeat(bytes));
+    assert_eq!(explained(&alone, &query(2000)).await["policies"][0]["policy"], "default/exports");
+    assert!(explained(&alone, &query(9000)).await["error"].to_string().contains("more than 8192 bytes"));
+}

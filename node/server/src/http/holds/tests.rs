@@ -40,6 +40,11 @@ async fn reservation_is_settled_once_and_the_rest_is_available_again() {
     assert!(reserved.json()["hold"]["expiresInSeconds"].as_f64().unwrap() > 29.0);
     let denied = post(&alone, "/v1/holds", request(&json!({ "hits": 600, "ttl": "30s" }))).await;
     assert_eq!((denied.status.as_u16(), &denied.json()["hold"]), (429, &Value::Null));
+    assert_eq!(
+        (denied.header("retry-after"), &denied.json()["retryAfterMs"]),
+        ("5", &json!(5000)),
+        "it may be refunded"
+    );
     let path = format!("/v1/holds/{}", reserved.json()["hold"]["id"].as_str().unwrap());
     assert_eq!(post(&alone, &format!("{path}/renew"), json!({ "ttl": "1m" })).await.status.as_u16(), 200);
     for _ in 0..2 {
@@ -152,11 +157,54 @@ async fn invalid_reservation_is_refused_with_the_field() {
         ("/v1/check", request(&json!({ "id": "x".repeat(65) })), "id"),
         ("/v1/check", json!({ "checks": [request(&json!({ "partial": true }))] }), "checks[0]"),
         ("/v1/check", request(&json!({ "limit": { "hits": 1 } })), "limit"),
+        ("/v1/check", request(&json!({ "wait": "61s" })), "wait"),
+        ("/v1/check", json!({ "checks": [request(&json!({ "wait": "1s" }))] }), "checks[0].wait"),
+        ("/v1/check", json!({ "checks": [], "wait": "1s" }), "send it as a single check"),
         ("/v1/holds/7/settle", json!({ "hits": 1 }), "reservation"),
         ("/v1/holds/7/settle", json!({ "hits": 1_000_000_001 }), "hits"),
     ] {
         let answer = post(&alone, path, body.clone()).await;
         let error = answer.json()["error"].as_str().unwrap().to_owned();
         assert!(answer.status.as_u16() == 400 && error.contains(word), "{body}: {error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_is_no_part_of_an_id_and_needs_a_small_single_check() {
+    let alone = ready().await;
+    for wait in [json!("10s"), json!("1ms"), json!("0s"), Value::Null] {
+        let answer = post(&alone, "/v1/check", request(&json!({ "id": "once", "wait": wait }))).await;
+        assert_eq!(answer.status, 200, "{wait}: {answer:?}");
+    }
+    let waiting = request(&json!({ "wait": "1s" }));
+    let combined = post(&alone, "/v1/check", json!({ "requests": [waiting] })).await.json();
+    assert_eq!(combined["responses"][0]["status"], 400);
+    let padded = format!("{waiting}{}", " ".repeat(super::BODY_BYTES_MAX));
+    assert_eq!(ask(&alone.data, Method::POST, "/v1/check", padded).await.status, 413);
+    assert_eq!(remaining(&alone).await, 999);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_request_without_any_policy_is_unmatched_in_every_form() {
+    let alone = ready().await;
+    let exemption = json!([{ "match": [{ "key": "client_id", "exact": "a" }], "exempt": true }]);
+    for (name, field, value) in [("shadow", "enforcement", json!("Shadow")), ("exempt", "overrides", exemption)] {
+        let mut policy: Value = serde_json::from_str(&POLICY.replace("tokens", name).replace("llm", name)).unwrap();
+        policy["spec"][field] = value;
+        let path = format!("/v1/policies/default/{name}");
+        assert_eq!(ask(&alone.admin, Method::PUT, &path, policy.to_string()).await.status, 200);
+    }
+    for domain in ["misspelt", "llm", "shadow", "exempt", "default"] {
+        let check = request(&json!({ "domain": domain }));
+        let once = request(&json!({ "domain": domain, "id": "once" }));
+        let answers = [
+            post(&alone, "/v1/check", once.clone()).await.json(),
+            post(&alone, "/v1/check", once).await.json(),
+            post(&alone, "/v1/check", json!({ "checks": [check] })).await.json()["results"][0].take(),
+            post(&alone, "/v1/check", json!({ "requests": [check] })).await.json()["responses"][0]["body"].take(),
+            post(&alone, "/v1/check", check).await.json(),
+            post(&alone, "/v1/holds", request(&json!({ "domain": domain, "ttl": "1m" }))).await.json(),
+        ];
+        assert_eq!(answers.map(|answer| answer["unmatched"] == true), [domain == "misspelt"; 6], "{domain}");
     }
 }
