@@ -37,6 +37,7 @@ enum Operation {
     Check(Request),
     Report(Request),
     Reserve(Request),
+    Reset(Request),
     Settle(Settle),
     Account { client: u64, policy: String, key: Entries },
     Adjust(Adjust),
@@ -75,6 +76,8 @@ struct Request {
     limit: Option<Limit>,
     time: Option<DateTime<Utc>>,
     ttl_ms: u64,
+    wait_ms: u64,
+    policy: String,
     deadline_ms: Option<u64>,
     rate: f64,
     seconds: f64,
@@ -197,6 +200,7 @@ impl Driver {
                     Ok(Done::Reserved(Box::new(Reserved { reservation: reserve.await?, client })))
                 });
             }
+            Operation::Reset(request) => self.spawn(number, reset(self.client(request.client)?, request)),
             Operation::Settle(settle) => {
                 let reserved =
                     self.reservations.remove(&settle.reservation).ok_or_else(|| invalid("no reservation"))?;
@@ -317,7 +321,7 @@ impl Request {
         if let Some(limit) = self.limit {
             check = check.limit(limit.hits, Duration::from_millis(limit.window_ms));
         }
-        Ok(check)
+        Ok(check.wait(Duration::from_millis(self.wait_ms)))
     }
 
     fn report(self) -> Result<Report, CodedError> {
@@ -388,6 +392,12 @@ async fn check_within(client: Client, deadline_ms: Option<u64>, check: Check) ->
         Some(millis) => tokio::time::timeout(Duration::from_millis(millis), client.check(check)).await.ok(),
         None => Some(client.check(check).await),
     }
+}
+
+async fn reset(client: Client, request: Request) -> Result<Done, CodedError> {
+    let policy = request.policy.clone();
+    let done = client.reset(request.check()?, &policy).await?;
+    Ok(json!({ "reset": done.reset, "skipped": done.skipped }).into())
 }
 
 async fn close(client: Client, wait: bool) -> Result<Done, CodedError> {
@@ -465,6 +475,9 @@ fn decision(decision: &Decision) -> Value {
         "limits": decision.limits.iter().map(limit).collect::<Value>(),
         "deniedBy": decision.denied_by,
         "retryAfter": decision.retry_after.map(|time| time.as_secs()),
+        "retryAfterMs": decision.retry_after_ms,
+        "blockedSeconds": decision.blocked_for().map(|time| time.as_secs()),
+        "unmatched": decision.is_unmatched,
         "unavailable": decision.is_unavailable,
         "unusedCosts": decision.unused_costs,
         "headers": headers.collect::<Value>(),

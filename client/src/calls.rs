@@ -12,7 +12,7 @@ use crate::answer::{Answer, FULL_CODES, Failure};
 use crate::connection::announced_time;
 use crate::hook::Hook;
 use crate::nodes::Node;
-use crate::probes::{Prober, Sign, ask_overdue};
+use crate::probes::{Prober, Sign, ask_overdue, find_leader};
 use crate::request::{Call, Purpose};
 use crate::throttle::Throttle;
 use crate::transport::{Attempt, Progress, Transport};
@@ -25,6 +25,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
 /// An announced time is rounded down to a millisecond, and so are the timers of nodes.
 const ROUNDING: Duration = Duration::from_millis(2);
+/// Nodes remember the id of a check for a minute, so a later repetition could be charged again.
+const ID_KEPT: Duration = Duration::from_secs(55);
 const KNOWN_OUTAGE: &str = "the cluster has an outage";
 const FLOODED: &str = "this process has too many calls in flight to tell whether the cluster is unavailable";
 
@@ -223,7 +225,15 @@ impl<'a> Attempts<'a> {
         let end = now + within + call.wait.unwrap_or_default();
         let left = || end.saturating_duration_since(Instant::now());
         let (mut pause, mut failures) = (PAUSE_MIN, 0);
+        let start = now;
         while now < end {
+            if call.waits_for_quota() {
+                Box::pin(find_leader(transport, self.domain, within / 4, end - within)).await;
+                now = Instant::now();
+                if call.purpose == Purpose::Check && self.unanswered.may_have_happened && now > start + ID_KEPT {
+                    break;
+                }
+            }
             let failure = match self.next_node(now, end).await {
                 Ok(node) => {
                     let left = left();
@@ -267,7 +277,9 @@ impl<'a> Attempts<'a> {
             vec![]
         });
         let wait = self.call.wait.unwrap_or_default();
+        let start = Instant::now();
         for node in nodes {
+            let wait = if self.call.waits_for_quota() { wait.saturating_sub(start.elapsed()) } else { wait };
             let failure = self.attempt(node, wait, within + wait).await?;
             self.unanswered.note(failure);
             // The next node would begin the whole wait again. The caller knows how much of it is left.
@@ -281,11 +293,12 @@ impl<'a> Attempts<'a> {
     /// The node to ask next, as soon as the names of the endpoints are resolved.
     async fn next_node(&self, now: Instant, end: Instant) -> Result<Node, Failure> {
         let transport = &self.caller.transport;
-        let choice = if let Some(choice) = transport.nodes.next_if_resolved(now) {
+        let prefers_leader = transport.prefers_leader || self.call.waits_for_quota();
+        let choice = if let Some(choice) = transport.nodes.next_if_resolved(now, prefers_leader) {
             choice
         } else {
             let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
-            let choice = timeout_at(end, transport.nodes.next()).await;
+            let choice = timeout_at(end, transport.nodes.next(prefers_leader)).await;
             let choice =
                 choice.unwrap_or_else(|_| Err("the names of the endpoints did not resolve in time".to_owned()));
             let choice = choice.map_err(Failure::NotSent)?;
@@ -310,14 +323,16 @@ impl<'a> Attempts<'a> {
             Err(reason) => return self.without_credentials(reason, end),
         };
         let call = self.call.with_wait(wait);
-        let may_combine = self.caller.combines && !self.has_timed_out;
+        let may_combine = self.caller.combines && !self.has_timed_out && self.call.is_prompt();
         let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
         self.progress = Progress::default();
         let progress = &mut self.progress;
-        let attempt = Attempt { node, call: &call, identity: &identity, start, end, may_combine, progress };
+        let attempt = Attempt { node, call: &call, identity: &identity, start, end, wait, may_combine, progress };
         let result = transport.attempt(attempt).await;
         (awaited.prober, self.progress.may_be_sent) = (None, false);
         self.note_sign(&result);
+        // The announced time does not include the wait.
+        let patience = patience.saturating_sub(wait);
         match result {
             Ok(answer) => Break(Ok(Some(Answer { is_repeated: self.unanswered.may_have_happened, ..answer }))),
             Err(Failure::FailedOpen(_)) if lacked_time(start, patience) && self.caller.flood.has_affected(start) => {

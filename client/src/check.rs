@@ -28,10 +28,13 @@ pub struct Check {
     time: Option<String>,
     #[serde(skip)]
     is_exactly_once: bool,
+    /// Each attempt sends what is left of it.
+    #[serde(skip)]
+    wait: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct Entry {
+pub(crate) struct Entry {
     key: String,
     value: String,
 }
@@ -60,6 +63,7 @@ impl Check {
             limit: None,
             time: None,
             is_exactly_once: false,
+            wait: Duration::ZERO,
         }
         .and_by(entries)
     }
@@ -114,6 +118,13 @@ impl Check {
         self
     }
 
+    /// Waits up to this long for its turn instead of being denied. The client's deadline comes in addition. It is denied
+    /// early if the wait cannot be long enough, starts no block, and is charged [exactly once](Self::exactly_once).
+    pub fn wait(mut self, wait: Duration) -> Self {
+        self.wait = wait;
+        self
+    }
+
     /// Replaces the number of hits in the matching limits that have this window, except for token buckets.
     pub fn limit(mut self, hits: u64, window: Duration) -> Self {
         self.limit = Some(GivenLimit { hits, window: duration(window) });
@@ -127,7 +138,7 @@ impl Check {
 
     /// Gives the request an id, if it needs one.
     pub(crate) fn with_id(mut self, is_required: bool) -> Self {
-        if self.is_exactly_once || is_required {
+        if self.is_exactly_once || is_required || !self.wait.is_zero() {
             self.id.get_or_insert_with(random_id);
         }
         self
@@ -139,6 +150,14 @@ impl Check {
 
     pub(crate) fn domain_name(&self) -> &str {
         &self.domain
+    }
+
+    pub(crate) fn descriptors(&self) -> &[Vec<Entry>] {
+        &self.descriptors
+    }
+
+    pub(crate) fn longest_wait(&self) -> Duration {
+        self.wait
     }
 
     pub(crate) fn requested_hits(&self) -> i64 {

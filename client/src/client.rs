@@ -23,7 +23,7 @@ use crate::throttle::Throttle;
 use crate::transport::Transport;
 use crate::{
     Accounts, Call, Check, CodedError, Credentials, Decision, Download, Error, ErrorType, Events, LockRequest,
-    Observation, OnUnavailable, Report, ReservationRequest, deciding, tls,
+    Observation, OnUnavailable, Report, ReservationRequest, Reset, deciding, reset, tls,
 };
 
 /// A second longer than nodes wait for a decision, which is longer than the election of a leader takes.
@@ -93,6 +93,17 @@ impl<E: ErrorType> Client<E> {
     pub async fn check(&self, check: impl Into<Check>) -> Result<Decision, E> {
         let check = check.into().with_id(false);
         Ok(deciding::check(&self.caller, &check).await?)
+    }
+
+    /// Deletes the hits and blocks that one policy has for the domain and keys of a check, as after a successful login.
+    /// The policy is `namespace/name`, or a name in the namespace `default`.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the policy does not match or the token lacks the role `reset`, and [`Error::Unavailable`]
+    /// whatever [`OnUnavailable`] says.
+    pub async fn reset(&self, check: impl Into<Check>, policy: &str) -> Result<Reset, E> {
+        let check = check.into();
+        Ok(reset::reset(&self.caller, &check, policy).await?)
     }
 
     /// Charges an estimate now, and what was really used later. Await the request to get a
@@ -239,7 +250,7 @@ impl ClientBuilder {
     /// Sends requests to the leader instead of to all nodes in turns, which saves the round trip from a follower to the
     /// leader. Nodes take turns until one says that it is the leader, and again as soon as it fails or says that it is
     /// a follower, or is silent for 500 ms. Nodes of release 0.3.0 say neither. It has no effect together with
-    /// [`in_order`](Self::in_order).
+    /// [`in_order`](Self::in_order). Calls that wait for quota go to the leader without it too.
     pub fn prefer_leader(mut self) -> Self {
         self.prefers_leader = true;
         self
@@ -299,7 +310,7 @@ impl ClientBuilder {
     }
 
     /// How long a request may take, with all repetitions. The default is 4 s, which is longer than the cluster needs to
-    /// elect a leader, and the maximum is 50 s. The wait for a lock comes in addition.
+    /// elect a leader, and the maximum is 50 s. The wait for a lock or for quota comes in addition.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline.min(DEADLINE_MAX);
         self

@@ -10,15 +10,31 @@ use crate::calls::Caller;
 use crate::decision_body::{read_decision, read_report};
 use crate::request::{Call, Purpose};
 use crate::throttle::Warning;
-use crate::{Check, CodedError, Decision, Observation, OnUnavailable, Operation, Outcome};
+use crate::wait::Wait;
+use crate::{Check, CodedError, Decision, Observation, OnUnavailable, Operation, Outcome, mistakes};
 
 pub(crate) async fn check(caller: &Caller, check: &Check) -> Result<Decision, CodedError> {
     let pending = PendingDecision::begin(caller, Operation::Check, check);
     let result = async {
+        if !check.longest_wait().is_zero() {
+            // Boxed, so that the future of a plain check stays small.
+            return Box::pin(wait_for_turn(caller, check)).await;
+        }
         let mut answer = caller.ask(&Call::check(check)?, check.domain_name()).await?;
         read_decision(&mut answer, check, &caller.throttle)
     };
     pending.finish(result.await)
+}
+
+async fn wait_for_turn(caller: &Caller, check: &Check) -> Result<Decision, CodedError> {
+    let mut wait = Wait::begin(check.longest_wait());
+    loop {
+        let mut answer = caller.ask(&Call::check(check)?.waits(wait.round()), check.domain_name()).await?;
+        let decision = read_decision(&mut answer, check, &caller.throttle)?;
+        if !wait.continues_after(&decision).await {
+            return Ok(decision);
+        }
+    }
 }
 
 pub(crate) async fn report(caller: &Caller, report: &Check) -> Result<Decision, CodedError> {
@@ -52,6 +68,10 @@ impl<'a> PendingDecision<'a> {
         match result {
             Ok(decision) if decision.is_unavailable => Ok(self.finish_by_policy(decision)),
             Ok(decision) => {
+                // A report has a warning of its own.
+                if decision.is_unmatched && self.operation != Operation::Report {
+                    mistakes::warn_of_unmatched_domain(&self.caller.throttle, self.domain);
+                }
                 self.observe(Outcome::Decided(&decision));
                 Ok(decision)
             }

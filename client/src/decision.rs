@@ -41,6 +41,10 @@ pub struct Decision {
     pub denied_by: Option<String>,
     /// When the same request would be admitted. `None` in a denial means that no wait is long enough.
     pub retry_after: Option<Duration>,
+    /// The same in milliseconds, while `retry_after` is rounded up to a second like its header.
+    pub retry_after_ms: Option<u64>,
+    /// Whether no policy matches, so that nothing limits the request. Nodes before 0.6 do not say.
+    pub is_unmatched: bool,
     /// Whether nobody decided in time, so that [`OnUnavailable`] or the policies decided. The
     /// request may have been charged.
     pub is_unavailable: bool,
@@ -87,12 +91,19 @@ pub struct LimitState {
     pub is_skipped: bool,
     /// The name of the balance in its policy that pays when nothing is left. A request can take the `remaining` of both.
     pub overflow_to: Option<String>,
+    /// How long its `blockFor` still blocks the client, rounded up to a second.
+    pub blocked_for: Option<Duration>,
 }
 
 impl Decision {
     /// The decision of a client that got none.
     pub(crate) fn unavailable(admitted: bool) -> Self {
         Self { admitted, is_unavailable: true, ..Self::default() }
+    }
+
+    /// How long the client stays blocked by limits with `blockFor`. `None` if it is not blocked.
+    pub fn blocked_for(&self) -> Option<Duration> {
+        self.limits.iter().filter_map(|limit| limit.blocked_for).max()
     }
 
     /// The fewest hits that are left under any limit that is not soft and has no unit. `None` if no such limit applies,

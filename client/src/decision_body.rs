@@ -18,7 +18,10 @@ struct DecisionBody {
     admitted: bool,
     granted: Option<u64>,
     limits: Vec<LimitBody>,
-    denied_by: Option<DeniedBy>,
+    denied_by: Option<LimitName>,
+    retry_after_ms: Option<u64>,
+    #[serde(default)]
+    unmatched: bool,
     #[serde(default)]
     unavailable: bool,
     #[serde(default)]
@@ -41,6 +44,7 @@ struct LimitBody {
     #[serde(default)]
     skipped: bool,
     overflow_to: Option<String>,
+    blocked_seconds: Option<u64>,
 }
 
 /// What the answer to a report has in addition. Nodes before 0.5 send none of it.
@@ -55,9 +59,15 @@ struct ReportBody {
 }
 
 #[derive(Deserialize)]
-struct DeniedBy {
+pub(crate) struct LimitName {
     policy: String,
     name: String,
+}
+
+impl LimitName {
+    pub fn full(&self) -> String {
+        format!("{}/{}", self.policy, self.name)
+    }
 }
 
 /// Those of `all` that are [`QUOTA_HEADERS`].
@@ -90,13 +100,16 @@ pub(crate) fn read_decision(answer: &mut Answer, check: &Check, throttle: &Throt
         is_soft: limit.soft,
         is_skipped: limit.skipped,
         overflow_to: limit.overflow_to,
+        blocked_for: limit.blocked_seconds.map(Duration::from_secs),
     });
     let decision = Decision {
         admitted: body.admitted,
         granted: body.granted.unwrap_or(requested),
         limits: limits.collect(),
-        denied_by: body.denied_by.map(|limit| format!("{}/{}", limit.policy, limit.name)),
+        denied_by: body.denied_by.as_ref().map(LimitName::full),
         retry_after: seconds.map(Duration::from_secs),
+        retry_after_ms: body.retry_after_ms.or(seconds.map(|seconds: u64| seconds.saturating_mul(1000))),
+        is_unmatched: body.unmatched,
         is_unavailable: body.unavailable,
         headers,
         unused_costs: body.unused_costs,

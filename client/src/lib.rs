@@ -64,10 +64,12 @@ mod reply;
 mod report;
 mod request;
 mod reservation;
+mod reset;
 mod settlement;
 mod throttle;
 mod tls;
 mod transport;
+mod wait;
 
 pub use accounts::{Account, Accounts, Adjusted, Adjustment, Change, Figures, Periods};
 pub use address::AddressKey;
@@ -88,4 +90,5 @@ pub use period::Period;
 pub use report::Report;
 pub use request::Call;
 pub use reservation::{Reservation, ReservationRequest};
+pub use reset::Reset;
 pub use settlement::{Settlement, SettlementByUnit};

@@ -32,3 +32,26 @@ pub(crate) fn warn_of_uncounted_units(throttle: &Throttle, units: &[&str]) {
         );
     }
 }
+
+pub(crate) fn warn_of_unmatched_domain(throttle: &Throttle, domain: &str) {
+    if throttle.is_due_for_unmatched(domain) {
+        // `Debug` escapes it, whatever the subscriber does.
+        tracing::warn!(
+            ?domain,
+            "no policy matches a request, so nothing limits it; check its domain and keys with `ratelimiter explain`"
+        );
+    }
+}
+
+/// For a reservation that was used like a check. One that only takes slots has nothing to count.
+pub(crate) fn warn_of_refunded_turn(throttle: &Throttle, decision: &Decision) {
+    let policies = decision.headers.get("ratelimit-policy").and_then(|value| value.to_str().ok());
+    let limits_on_slots = policies.unwrap_or_default().matches(r#"qu="concurrent-requests""#).count();
+    let limits_hits = decision.limits.iter().filter(|limit| limit.unit.is_none()).count() > limits_on_slots;
+    if limits_hits && throttle.is_first(Warning::RefundedTurn) {
+        tracing::warn!(
+            "a reservation counted nothing, so its hits were refunded and limit no rate; to wait for a turn, use \
+             `check` with `Check::wait`, or else call `add`, even with 0"
+        );
+    }
+}

@@ -28,6 +28,8 @@ const OVERDUE_AFTER: Duration = Duration::from_millis(500);
 /// How often an overdue node is asked whether it is there, and how long it has to answer.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long the result of a search for the leader holds, unless that node fails or says that it follows.
+const SEARCH_EVERY: Duration = Duration::from_secs(5);
 /// Addresses beyond these are ignored.
 pub(crate) const NODES_MAX: usize = 256;
 const NO_ADDRESS: &str = "the endpoints have no address";
@@ -78,8 +80,9 @@ struct Table {
     next_to_probe: usize,
     /// Where a client that keeps the order begins; `None` is the first row.
     first: Option<Node>,
-    /// The node that last said it is the leader, until it fails, is overdue or says otherwise. It gets all requests.
+    /// The node that last said it is the leader, until it fails, is overdue or says otherwise.
     leader: Option<Node>,
+    searched_leader: Option<Instant>,
     resolved: Option<Instant>,
     has_failure: bool,
 }
@@ -137,20 +140,41 @@ impl Nodes {
         Self { origins, resolver, table: Mutex::new(table), resolving: tokio::sync::Mutex::default() }
     }
 
-    /// The node to ask next. Unless the leader is known, the healthy ones take turns. Without any, it is the one whose
-    /// failure is oldest, or else the one that became overdue last.
+    /// The node to ask next. Unless the leader is preferred and known, the healthy ones take turns. Without any, it is
+    /// the one whose failure is oldest, or else the one that became overdue last.
     ///
     /// # Errors
     /// No endpoint has an address.
-    pub async fn next(self: &Arc<Self>) -> Result<Choice, String> {
+    pub async fn next(self: &Arc<Self>, prefers_leader: bool) -> Result<Choice, String> {
         let reason = self.refresh().await.err();
-        self.table.lock().next(Instant::now()).ok_or_else(|| reason.unwrap_or_else(|| NO_ADDRESS.to_owned()))
+        self.table
+            .lock()
+            .next(Instant::now(), prefers_leader)
+            .ok_or_else(|| reason.unwrap_or_else(|| NO_ADDRESS.to_owned()))
     }
 
     /// Like [`next`](Self::next), if no name needs to be resolved.
-    pub fn next_if_resolved(&self, now: Instant) -> Option<Choice> {
+    pub fn next_if_resolved(&self, now: Instant, prefers_leader: bool) -> Option<Choice> {
         let mut table = self.table.lock();
-        if table.is_old(now) { None } else { table.next(now) }
+        if table.is_old(now) { None } else { table.next(now, prefers_leader) }
+    }
+
+    /// The healthy nodes, beginning with the last known leader. `None` if no search for the leader is due.
+    pub async fn leader_candidates(self: &Arc<Self>) -> Option<Vec<Node>> {
+        self.refresh().await.ok();
+        let now = Instant::now();
+        let table = self.table.lock();
+        if table.searched_leader.is_some_and(|at| now < at + SEARCH_EVERY) {
+            return None;
+        }
+        let healthy = table.rows.iter().filter(|row| row.health(now) == Health::Healthy);
+        let mut nodes: Vec<_> = healthy.map(|row| row.node).collect();
+        nodes.sort_by_key(|node| Some(*node) != table.leader);
+        (nodes.len() > 1).then_some(nodes)
+    }
+
+    pub fn searched_leader(&self) {
+        self.table.lock().searched_leader = Some(Instant::now());
     }
 
     /// Each node in turn, whatever its health. The names are resolved as often as after a failure.
@@ -233,7 +257,7 @@ impl Nodes {
         result
     }
 
-    /// Notes that a node gave an answer. Only a client that prefers the leader passes the node's `role`.
+    /// Notes that a node gave an answer.
     pub fn succeeded(&self, node: Node, role: Option<Role>) {
         let mut table = self.table.lock();
         match role {
@@ -297,7 +321,9 @@ impl Table {
     }
 
     fn forget_leader(&mut self, node: Node) {
-        self.leader.take_if(|leader| *leader == node);
+        if self.leader.take_if(|leader| *leader == node).is_some() {
+            self.searched_leader = None;
+        }
     }
 
     fn row(&mut self, node: Node) -> Option<&mut Row> {
@@ -323,7 +349,7 @@ impl Table {
         self.rows.sort_by_key(|row| row.node.origin);
     }
 
-    fn next(&mut self, now: Instant) -> Option<Choice> {
+    fn next(&mut self, now: Instant, prefers_leader: bool) -> Option<Choice> {
         let has_found_overdue = self.rows.iter().any(|row| row.is_overdue(now));
         if has_found_overdue {
             self.has_failure = true;
@@ -332,7 +358,7 @@ impl Table {
         let (before, after) = self.rows.split_at(self.next.checked_rem(self.rows.len())?);
         // Of several equal rows, `min_by_key` returns the first.
         let in_turn = || after.iter().chain(before).min_by_key(|row| row.health(now));
-        let node = self.rows.iter().find(|row| Some(row.node) == self.leader).or_else(in_turn)?.node;
+        let node = self.rows.iter().find(|row| prefers_leader && Some(row.node) == self.leader).or_else(in_turn)?.node;
         self.next = self.rows.iter().position(|row| row.node == node)? + 1;
         let to_ask = if has_found_overdue { self.begin_questions(node, now) } else { vec![] };
         Some(Choice { node, has_found_overdue, to_ask })
@@ -374,7 +400,7 @@ mod tests {
     }
 
     async fn next(nodes: &Arc<Nodes>) -> Node {
-        nodes.next().await.unwrap().node
+        nodes.next(true).await.unwrap().node
     }
 
     #[tokio::test]
@@ -407,7 +433,7 @@ mod tests {
         for (later, expected) in [(HEAD_START / 2, alive), (HEAD_START * 2, dead)] {
             let mut table = nodes.table.lock();
             table.row(alive).unwrap().failed = Some(failed + later);
-            assert_eq!(table.next(failed + later).unwrap().node, expected);
+            assert_eq!(table.next(failed + later, true).unwrap().node, expected);
         }
     }
 
@@ -436,7 +462,7 @@ mod tests {
         let (nodes, _) = nodes(&[1, 2, 3]);
         let (all, start) = (nodes.in_order(Duration::from_mins(1)).await.unwrap(), Instant::now());
         let at = |millis| start + Duration::from_millis(millis);
-        let choose = |millis| nodes.table.lock().next(at(millis)).map(|it| (it.node, it.to_ask)).unwrap();
+        let choose = |millis| nodes.table.lock().next(at(millis), true).map(|it| (it.node, it.to_ask)).unwrap();
         nodes.succeeded(all[0], Some(Role::Leader));
         nodes.sent(all[0], at(0));
         nodes.sent(all[0], at(400));
@@ -490,7 +516,7 @@ mod tests {
     #[tokio::test]
     async fn name_is_resolved_again_and_its_old_addresses_survive_an_error() {
         let (nodes, list) = nodes(&[]);
-        assert_eq!(nodes.next().await.unwrap_err(), "quorate does not resolve: no such name");
+        assert_eq!(nodes.next(true).await.unwrap_err(), "quorate does not resolve: no such name");
         *list.lock() = vec![1];
         assert_eq!(next(&nodes).await.address, Some(address(1)));
         *list.lock() = vec![2];

@@ -1,4 +1,4 @@
-//! Requests that no caller waits for: they find out when a silent node answers again, and when an outage ends.
+//! Requests that charge nothing: they find out when a silent node answers again, when an outage ends, and who leads.
 //!
 //! They wait in no queue, and their tasks have no caller's span.
 
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::Check;
 use crate::answer::{Answer, FULL_CODES, Failure};
 use crate::check::random_id;
-use crate::nodes::{ASK_TIMEOUT, Node};
+use crate::nodes::{ASK_TIMEOUT, Node, Role};
 use crate::outage::{Outage, Timer};
 use crate::request::Call;
 use crate::transport::Transport;
@@ -33,6 +33,33 @@ pub(crate) async fn ask_overdue(transport: Arc<Transport>, node: Node) {
         transport.nodes.failed(node);
     }
     transport.nodes.asked(node, started);
+}
+
+/// Probes the healthy nodes until one answers as the leader, because only calls that wait at the same node are served in
+/// order. Each has `patience`, and none is asked after `until`.
+pub(crate) async fn find_leader(transport: &Transport, domain: &str, patience: Duration, until: Instant) {
+    let Ok(Some(candidates)) = timeout_at(until, transport.nodes.leader_candidates()).await else { return };
+    let Ok(call) = Call::check(&probe_check(domain)) else { return };
+    for node in candidates {
+        let now = Instant::now();
+        if now >= until {
+            return;
+        }
+        let Ok(identity) = transport.identities.current(now + patience).await else { return };
+        let result = transport.send_directly(node, &identity, &call, Some(probe_header()), now + patience).await;
+        if transport.conclude(node, &call, result).is_ok_and(|answer| answer.role == Some(Role::Leader)) {
+            break;
+        }
+    }
+    transport.nodes.searched_leader();
+}
+
+fn probe_check(domain: &str) -> Check {
+    Check::by([("quorate-probe", "1")]).domain(domain).hits(0)
+}
+
+fn probe_header() -> (HeaderName, HeaderValue) {
+    (PROBE_HEADER, HeaderValue::from_static("true"))
 }
 
 /// Watches for outages on behalf of a client that fails open. Its task ends with the suspicion.
@@ -106,7 +133,7 @@ impl Prober {
 
     async fn probe(&self, domain: String) -> Sign {
         let (transport, now) = (&self.transport, Instant::now());
-        let check = Check::by([("quorate-probe", "1")]).domain(domain).hits(0).id(&self.id);
+        let check = probe_check(&domain).id(&self.id);
         // Calls fail with the same error, which must not pass for an outage.
         let (Ok(call), Ok(identity)) =
             (Call::check(&check), transport.identities.current(now + CREDENTIALS_TIMEOUT).await)
@@ -115,8 +142,7 @@ impl Prober {
         };
         let end = now + PROBE_TIMEOUT;
         let Ok(Some(node)) = timeout_at(end, transport.nodes.next_to_probe()).await else { return Sign::Undecided };
-        let header = (PROBE_HEADER, HeaderValue::from_static("true"));
-        let result = transport.send_directly(node, &identity, &call, Some(header), end).await;
+        let result = transport.send_directly(node, &identity, &call, Some(probe_header()), end).await;
         Sign::of(&transport.conclude(node, &call, result))
     }
 }

@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::check::CHECK_PATH;
 use crate::encoding::duration;
 use crate::pool::Queue;
+use crate::wait::WAIT_MIN;
 use crate::{Check, Error};
 
 /// Longer deadlines could overflow the clock.
@@ -123,6 +124,11 @@ impl Call {
         self.purpose != Purpose::Custom && self.wait.unwrap_or_default().is_zero()
     }
 
+    /// Whether it is a check or a reservation that may wait for its turn.
+    pub(crate) fn waits_for_quota(&self) -> bool {
+        self.purpose.is_decided() && !self.is_prompt()
+    }
+
     pub(crate) fn json(self, body: &impl Serialize) -> Result<Self, Error> {
         let body = serde_json::to_vec(body).map_err(|error| Error::Invalid(error.to_string()))?;
         let bytes = body.len();
@@ -144,10 +150,11 @@ impl Call {
 
     /// The call for one attempt, with `wait` in its body or query if the route has one.
     pub(crate) fn with_wait(&self, wait: Duration) -> Cow<'_, Self> {
-        if self.wait.is_none() {
-            return Cow::Borrowed(self);
-        }
-        let (mut call, wait) = (self.clone(), duration(wait));
+        let Some(whole) = self.wait else { return Cow::Borrowed(self) };
+        // For locks and events, no wait is the same as one that has run out.
+        let wait = if self.purpose == Purpose::Other { wait } else { wait.max(whole.min(WAIT_MIN)) };
+        let wait = duration(wait);
+        let mut call = self.clone();
         match self.body.strip_suffix(b"}") {
             Some(fields) => call.body = [fields, format!(r#","wait":"{wait}"}}"#).as_bytes()].concat().into(),
             None => call.path = format!("{}&wait={wait}", self.path).into(),

@@ -23,6 +23,7 @@ use crate::error::{FailsWith, joined};
 use crate::request::{Call, Purpose};
 use crate::settlement::Usage;
 use crate::throttle::Warning;
+use crate::wait::{WAIT_MIN, Wait};
 use crate::{Check, CodedError, Decision, Error, ErrorType, Operation, Settlement, SettlementByUnit, mistakes};
 
 const TTL: Duration = Duration::from_mins(1);
@@ -43,7 +44,6 @@ pub struct ReservationRequest<E = Error> {
     check: Check,
     ttl: Duration,
     slots: u64,
-    wait: Duration,
     is_renewed: bool,
     fails_with: FailsWith<E>,
 }
@@ -51,7 +51,7 @@ pub struct ReservationRequest<E = Error> {
 impl<E: ErrorType> ReservationRequest<E> {
     pub(crate) fn new(caller: Arc<Caller>, check: Check) -> Self {
         let check = check.with_id(true);
-        Self { caller, check, ttl: TTL, slots: 1, wait: Duration::ZERO, is_renewed: false, fails_with: PhantomData }
+        Self { caller, check, ttl: TTL, slots: 1, is_renewed: false, fails_with: PhantomData }
     }
 
     /// When the reservation ends, so that all its hits stay charged if this process fails: 1 s to 24 h. The default is
@@ -67,9 +67,9 @@ impl<E: ErrorType> ReservationRequest<E> {
         self
     }
 
-    /// How long to wait if the reservation would be denied, at most a minute. The default is not to wait.
+    /// How long to wait if the reservation would be denied, as [`Check::wait`]. The default is not to wait.
     pub fn wait(mut self, wait: Duration) -> Self {
-        self.wait = wait;
+        self.check = self.check.wait(wait);
         self
     }
 
@@ -79,9 +79,10 @@ impl<E: ErrorType> ReservationRequest<E> {
         self
     }
 
-    async fn send(self) -> Result<Reservation<E>, CodedError> {
+    /// `interest` is closed when the caller has given up.
+    async fn send(self, interest: oneshot::Sender<()>) -> Result<Reservation<E>, CodedError> {
         let pending = PendingDecision::begin(&self.caller, Operation::Reserve, &self.check);
-        let (result, hold) = match self.ask().await {
+        let (result, hold) = match self.ask_in_rounds(interest).await {
             Ok((decision, hold)) => (Ok(decision), hold),
             Err(error) => (Err(error), None),
         };
@@ -96,8 +97,23 @@ impl<E: ErrorType> ReservationRequest<E> {
         Ok(Reservation::new(hold, &self.check, decision))
     }
 
+    async fn ask_in_rounds(&self, mut interest: oneshot::Sender<()>) -> Result<(Decision, Option<Hold>), CodedError> {
+        let mut wait = Wait::begin(self.check.longest_wait());
+        loop {
+            let (decision, hold) = self.ask(wait.round()).await?;
+            let continues = tokio::select! {
+                biased;
+                () = interest.closed() => false,
+                continues = wait.continues_after(&decision) => continues,
+            };
+            if !continues {
+                return Ok((decision, hold));
+            }
+        }
+    }
+
     /// The decision of the nodes, and what they have reserved.
-    async fn ask(&self) -> Result<(Decision, Option<Hold>), CodedError> {
+    async fn ask(&self, wait: Duration) -> Result<(Decision, Option<Hold>), CodedError> {
         #[derive(Serialize)]
         struct Body<'a> {
             #[serde(flatten)]
@@ -109,8 +125,9 @@ impl<E: ErrorType> ReservationRequest<E> {
         let body = Body { check, ttl: duration(self.ttl), slots: self.slots };
         let call = Call::new(Method::POST, "/v1/holds").purpose(Purpose::Reservation);
         let call = call.json(&body)?.repeatable(true);
-        let result = caller.ask(&call.clone().waits(self.wait), check.domain_name()).await;
+        let result = caller.ask(&call.clone().waits(wait), check.domain_name()).await;
         if matches!(result, Err(CodedError { error: Error::Unavailable { may_have_happened: true, .. }, .. })) {
+            let call = if wait.is_zero() { call } else { call.waits(WAIT_MIN) };
             let cancel = cancel(Arc::clone(caller), call.settles(), self.ttl, Usage::cancelled(check));
             tokio::spawn(caller.activity.track(cancel));
         }
@@ -128,7 +145,8 @@ impl<E: ErrorType> IntoFuture for ReservationRequest<E> {
     fn into_future(self) -> Self::IntoFuture {
         // In a task of its own it ends even if the caller gives up. The reservation is dropped then, and so refunded.
         Box::pin(async {
-            let task = tokio::spawn(Arc::clone(&self.caller.activity).track(self.send()));
+            let (interest, _waiting) = oneshot::channel();
+            let task = tokio::spawn(Arc::clone(&self.caller.activity).track(self.send(interest)));
             let mut reservation = joined::<_, E>(task).await?;
             reservation.used.get_mut().begin();
             Ok(reservation)
@@ -190,6 +208,8 @@ pub struct Reservation<E = Error> {
     hold: Option<(Hold, Option<AbortHandle>)>,
     used: Mutex<Usage>,
     decision: Decision,
+    /// It waits or takes a single hit, so its holder may expect it to stay charged.
+    resembles_check: bool,
     runtime: Handle,
     fails_with: FailsWith<E>,
 }
@@ -229,6 +249,7 @@ impl<E: ErrorType> Reservation<E> {
             hold,
             used: Mutex::new(Usage::cancelled(check)),
             decision,
+            resembles_check: check.requested_hits() == 1 || !check.longest_wait().is_zero(),
             runtime: Handle::current(),
             fails_with: PhantomData,
         }
@@ -309,6 +330,9 @@ impl<E> Reservation<E> {
     fn take_usage(&mut self, hold: &Hold) -> Usage {
         let used = std::mem::take(self.used.get_mut());
         mistakes::warn_of_uncounted_units(&hold.caller.throttle, &used.uncounted_units());
+        if self.resembles_check && used.refunds_by_default() {
+            mistakes::warn_of_refunded_turn(&hold.caller.throttle, &self.decision);
+        }
         if used.hits() > 0 {
             mistakes::warn_of_unused_hits(&hold.caller.throttle, &self.decision);
         }

@@ -81,6 +81,11 @@ impl Usage {
         &self.costs
     }
 
+    /// Whether all hits go back only because the holder has counted nothing.
+    pub fn refunds_by_default(&self) -> bool {
+        self.hits.is_none() && self.costs.is_empty() && self.reserved_units.is_empty()
+    }
+
     /// The reserved units that stay charged, because only something else was counted.
     pub fn uncounted_units(&self) -> Vec<&str> {
         let has_counted = self.hits.is_some() || !self.costs.is_empty();

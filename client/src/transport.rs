@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::time::{Instant, timeout_at};
@@ -34,6 +35,8 @@ pub(crate) struct Attempt<'a> {
     pub identity: &'a Identity,
     pub start: Instant,
     pub end: Instant,
+    /// How much of its time the node may spend waiting.
+    pub wait: Duration,
     pub may_combine: bool,
     /// The caller also needs it if it drops the attempt.
     pub progress: &'a mut Progress,
@@ -51,7 +54,7 @@ pub(crate) struct Progress {
 impl Transport {
     /// Sends a request to one node when it is its turn. A check may share it with others.
     pub async fn attempt(&self, attempt: Attempt<'_>) -> Result<Answer, Failure> {
-        let Attempt { node, call, identity, start, end, may_combine, progress } = attempt;
+        let Attempt { node, call, identity, start, end, wait, may_combine, progress } = attempt;
         let connections = self.connections_to(node)?;
         let name = || connections.name(node);
         let busy = || Failure::NotSent(format!("{} has not answered this client's earlier requests", name()));
@@ -95,7 +98,7 @@ impl Transport {
         let turn = turn.map_err(|_| busy())?;
         let mut request = connections.request(node, identity, &call.method, &call.path, &call.body)?;
         if is_check {
-            announce(&mut request, end);
+            announce(&mut request, end - wait);
         }
         progress.may_be_sent = true;
         let expected = Expected { is_prompt: call.is_prompt(), is_streamed: call.is_streamed };
@@ -141,7 +144,7 @@ impl Transport {
             result => result,
         };
         match &result {
-            Ok(answer) => self.nodes.succeeded(node, answer.role.filter(|_| self.prefers_leader)),
+            Ok(answer) => self.nodes.succeeded(node, answer.role),
             Err(Failure::FailedOpen(_) | Failure::Undecided(..)) => self.nodes.undecided(node),
             Err(_) => self.nodes.failed(node),
         }

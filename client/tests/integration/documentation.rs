@@ -55,13 +55,31 @@ fn direct() -> Result<Client, Error> {
     Ok(client)
 }
 
+async fn wait_and_reset(client: &Client) -> Result<(), Error> {
+    let turn = client.check(Check::client("crawler").wait(Duration::from_secs(30))).await?;
+    println!("it is our turn: {}", turn.admitted);
+
+    let login = Check::by([("user", "bob")]).domain("login");
+    let decision = client.check(login.clone()).await?;
+    if let Some(time) = decision.blocked_for() {
+        println!("blocked for {time:?}");
+    } else if decision.admitted && password_is_right() {
+        client.reset(login, "default/logins").await?;
+    }
+    Ok(())
+}
+
+fn password_is_right() -> bool {
+    true
+}
+
 #[test]
 fn pages_show_only_code_that_is_tested() {
     let sources =
         ["accounts", "check", "layer", "lock", "production", "tokens"].map(|name| format!("examples/{name}.rs"));
     let sources = sources.iter().map(String::as_str).chain(["tests/integration/documentation.rs"]);
     let tested: String = sources.map(|source| without_spaces(&read(source))).collect();
-    for (page, count) in [("README.md", 2), (GUIDE, 20)] {
+    for (page, count) in [("README.md", 2), (GUIDE, 22)] {
         let shown = blocks(page, "rust");
         assert_eq!(shown.len(), count, "{page}");
         for block in shown {
@@ -87,6 +105,10 @@ async fn examples_work() {
     check::pay(&client, Check::client("alice").hits(2).id("request-81723")).await.unwrap();
     let invalid = check::pay(&client, Check::client("alice").hits(i64::MAX)).await;
     assert!(matches!(invalid, Err(Error::Refused { status: 400, .. })), "{invalid:?}");
+
+    wait_and_reset(&client).await.unwrap();
+    let tries = client.check(Check::by([("user", "bob")]).domain("login").hits(0)).await.unwrap();
+    assert_eq!(tries.remaining(), Some(5));
 
     let service = layer::service(client.clone());
     for status in [vec![200; 10], vec![429]].concat() {
