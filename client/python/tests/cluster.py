@@ -137,6 +137,17 @@ class Cluster:
         self._processes[node].communicate()
         self._processes[node] = self._start(self._settings[node])
 
+    def restart_gracefully(self, node: int) -> None:
+        """Stops a node with SIGTERM, starts it again, and waits until it is ready."""
+        self._processes[node].terminate()
+        self._processes[node].wait()
+        self.restart(node)
+        deadline = time.monotonic() + START_SECONDS
+        while not self._is_ready(self.urls[node], self._settings[node]["HEALTH_PORT"]):
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"the node did not start again:\n{self._log.read_text()}")
+            time.sleep(0.05)
+
     def freeze(self, *nodes: int) -> None:
         """Stops nodes that keep their connections."""
         for node in nodes:

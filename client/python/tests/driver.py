@@ -67,13 +67,15 @@ def client_arguments(call: Json) -> Json:
 
 
 def arguments(call: Json) -> Json:
-    """Those of `check`, `report` and `reserve`."""
-    same = ("descriptors", "domain", "hits", "costs", "partial", "id")
+    """Those of `check`, `report`, `reserve` and `reset`."""
+    same = ("descriptors", "domain", "hits", "costs", "partial", "id", "policy")
     given: Json = {name: call[name] for name in same if name in call}
     if "exactlyOnce" in call:
         given["exactly_once"] = call["exactlyOnce"]
     if "limit" in call:
         given["limit"] = (call["limit"]["hits"], call["limit"]["windowMs"] / 1000)
+    if "waitMs" in call:
+        given["wait"] = call["waitMs"] / 1000
     if "ttlMs" in call:
         given["ttl"] = call["ttlMs"] / 1000
     return {**given, **time_argument(call)}
@@ -154,6 +156,9 @@ def of_decision(decision: quorate.Decision) -> Json:
         "limits": [of_limit(limit) for limit in decision.limits],
         "deniedBy": decision.denied_by,
         "retryAfter": decision.retry_after,
+        "retryAfterMs": decision.retry_after_ms,
+        "blockedSeconds": decision.blocked_seconds,
+        "unmatched": decision.is_unmatched,
         "unavailable": decision.is_unavailable,
         "errorCode": decision.error_code,
         "unusedCosts": decision.unused_costs,
@@ -277,6 +282,8 @@ class Threads:
                 return {}
             case "check":
                 return of_decision(self.clients[call["client"]].check(**arguments(call)))
+            case "reset":
+                return asdict(self.clients[call["client"]].reset(**arguments(call)))
             case "report":
                 return of_decision(self.clients[call["client"]].report(**arguments(call)))
             case "reserve":
@@ -351,6 +358,8 @@ class Tasks:
                 return {}
             case "check":
                 return of_decision(await self.check(call))
+            case "reset":
+                return asdict(await self.clients[call["client"]].reset(**arguments(call)))
             case "report":
                 return of_decision(await self.clients[call["client"]].report(**arguments(call)))
             case "reserve":

@@ -23,13 +23,15 @@ GIVEN_UP = "its estimate may stay charged"
 def gate(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[Gate]:
     """A call makes one attempt in each round."""
     monkeypatch.setattr("quorate._nodes.ATTEMPTS_MIN", 1)
+    monkeypatch.setattr("quorate._waiting.ATTEMPTS_MIN", 1)
     with Gate(cluster.urls[0]) as gate:
         yield gate
 
 
 def reserve_in_vain(caller: EitherClient, gate: Gate, code: str = "outcome_unknown") -> Arrival:
     def work() -> bool:
-        with caller.reserve("a", 5, costs={"tokens": 400}, wait=1, on_unavailable="allow") as budget:
+        # A call goes on until its wait is over.
+        with caller.reserve("a", 5, costs={"tokens": 400}, wait=1e-6, on_unavailable="allow") as budget:
             return budget.decision.is_unavailable
 
     with ThreadPoolExecutor(1) as pool:
@@ -39,13 +41,13 @@ def reserve_in_vain(caller: EitherClient, gate: Gate, code: str = "outcome_unkno
     return request
 
 
-def test_refund_is_repeated_without_wait_and_shutdown_waits_for_it(connect: Connect, gate: Gate) -> None:
+def test_refund_is_repeated_with_least_wait_and_shutdown_waits_for_it(connect: Connect, gate: Gate) -> None:
     caller = connect(gate.url)
     first = reserve_in_vain(caller, gate)
     shutdown = caller.start("shutdown")
     gate.next().answer(503, {"code": "disk_full"})
     again = gate.next()
-    assert again.body == {field: value for field, value in first.body.items() if field != "wait"}
+    assert again.body == {**first.body, "wait": "0h0m0s1ms"}
     again.answer(200, GRANTED)
     refund = gate.next()
     assert (refund.path, refund.body) == ("/v1/holds/h/settle", {"hits": 0, "costs": {"tokens": 0}})

@@ -310,7 +310,8 @@ def test_released_call_makes_no_attempt_after_the_outage(
         reservation, _ = pool.submit(work), gate.next()
         moments.append(0)
         assert reservation.result(PATIENCE / 2)
-    assert sum("wait" in arrival.body for arrival in gate.arrivals) == 1
+    # The refund has a wait of 1 ms.
+    assert sum(arrival.body.get("wait") not in (None, "0h0m0s1ms") for arrival in gate.arrivals) == 1
 
 
 def test_only_call_of_a_worker_finds_the_outage_while_it_waits(

@@ -10,6 +10,7 @@ from ._count_by import address, address_with, hashed_key, header
 from ._lock import Lock
 from ._period_lists import AsyncPeriods, Periods
 from ._reservation import Reservation
+from ._reset import Reset
 from .accounts import Account, Adjusted, Adjustment, Event, EventBatch, Figures, Period
 from .answers import Decision, Limit, Settled
 from .asgi import RateLimitMiddleware
@@ -54,6 +55,7 @@ __all__ = [
     "RateLimitMiddleware",
     "RequestRejected",
     "Reservation",
+    "Reset",
     "Settled",
     "Unavailable",
     "WSGIRateLimitMiddleware",

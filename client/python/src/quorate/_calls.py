@@ -12,6 +12,7 @@ from typing import Literal, TypeVar
 from ._check import OnUnavailable, check_choice
 from ._decision import Decision
 from ._http import Options
+from ._mistakes import warn_of_unmatched_domain
 from ._outage import Outage, is_answer, is_decision, is_still_deciding
 from ._process import PerProcess
 from ._steps import Event
@@ -120,6 +121,9 @@ class Call:
         if isinstance(result, Decision):
             if result.is_unavailable:
                 self._warn(result)
+            # A report has a warning of its own.
+            if result.is_unmatched and self._operation != "report":
+                warn_of_unmatched_domain(self._calls.warnings, self._domain)
             self._observe(result, None)
         return result
 

@@ -15,6 +15,7 @@ from ._nodes import Nodes
 from ._slow_checks import SlowChecks
 from ._steps import Request, Steps, call, duration, insist, turn
 from ._times import rfc_3339
+from ._waiting import Wait
 from ._warnings import Warnings
 from .answers import Decision, read_decision, read_report
 from .errors import Overloaded, Unavailable
@@ -24,6 +25,8 @@ Descriptors = str | Mapping[str, str] | Sequence[Mapping[str, str]]
 OnUnavailable = Literal["deny", "allow", "raise"]
 """What a request gets if no node decides."""
 
+WAIT_MAX = 30 * 86400.0
+"""Longer waits, such as `math.inf`, count as this. The timers of some systems take little more."""
 REPEAT_MAX = 50.0
 """Seconds for which a report is repeated at most. Without an account, nodes forget its id after a minute."""
 
@@ -51,9 +54,27 @@ def check_seconds(name: str, value: float) -> float:
     return value
 
 
+def check_wait(wait: float) -> float:
+    """Returns how long to wait for quota, or raises."""
+    if not check_seconds("wait", wait) >= 0:
+        raise ValueError(f"wait: {wait} is outside the range; use 0 or more seconds")
+    return min(wait, WAIT_MAX)
+
+
 def new_id() -> str:
     """Returns an id that no other request has."""
     return uuid.uuid4().hex
+
+
+def entries_of(descriptors: Descriptors) -> list[list[dict[str, str]]]:
+    """Returns descriptors as the nodes read them."""
+    if isinstance(descriptors, str):
+        descriptors = {"client_id": descriptors}
+    if isinstance(descriptors, Mapping):
+        descriptors = [descriptors]
+    if not isinstance(descriptors, Iterable):
+        raise TypeError(f"descriptors: {descriptors!r} is not a client's id; use a string, such as str(user_id)")
+    return [[{"key": key, "value": value} for key, value in each.items()] for each in descriptors]
 
 
 def check_body(
@@ -66,14 +87,7 @@ def check_body(
     costs: Mapping[str, int] | None,
 ) -> dict[str, Any]:
     """Returns the body that checks, reservations and reports share."""
-    if isinstance(descriptors, str):
-        descriptors = {"client_id": descriptors}
-    if isinstance(descriptors, Mapping):
-        descriptors = [descriptors]
-    if not isinstance(descriptors, Iterable):
-        raise TypeError(f"descriptors: {descriptors!r} is not a client's id; use a string, such as str(user_id)")
-    entries = [[{"key": key, "value": value} for key, value in each.items()] for each in descriptors]
-    body: dict[str, Any] = {"domain": domain, "descriptors": entries, "hits": whole(hits)}
+    body: dict[str, Any] = {"domain": domain, "descriptors": entries_of(descriptors), "hits": whole(hits)}
     if costs is not None and not isinstance(costs, Mapping):
         raise TypeError(f"costs: {costs!r} is not a mapping; give a cost for each unit, such as {{'tokens': 4000}}")
     if costs:
@@ -112,6 +126,21 @@ def check(
     if decision.is_unavailable:
         slow.note_failed_open()
     warn_of_unused_amounts(warnings, decision, hits)
+    return decision
+
+
+def waiting_check(
+    nodes: Nodes, warnings: Warnings, body: dict[str, Any], choice: OnUnavailable, timeout: float, wait: float
+) -> Steps[Decision]:
+    """Counts a request when it is its turn. It gets an id, so that it can go on at another node."""
+    fails_open = check_choice(choice) == "allow"
+    request = Request("POST", "/v1/check", {"id": new_id(), **body}, is_check=True, fails_open=fails_open)
+    try:
+        reply = yield from Wait(nodes, request, timeout).run(check_wait(wait))
+        decision, _ = read_decision(reply, body["hits"])
+    except Unavailable as error:
+        return decide_alone(error, choice, body["hits"])
+    warn_of_unused_amounts(warnings, decision, body["hits"])
     return decision
 
 

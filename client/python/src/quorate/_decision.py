@@ -33,6 +33,8 @@ class Limit:
     """The request's negative hits or own limit had no effect here, because only `adjust` corrects an account."""
     overflow_to: str | None = field(default=None, compare=False)
     """The name of the balance in its policy that pays when nothing is left. A request can take what both have left."""
+    blocked_seconds: int | None = field(default=None, compare=False)
+    """How long its `blockFor` still blocks the client, rounded up."""
 
 
 def quotas(limits: Sequence[Limit]) -> Iterator[Limit]:
@@ -87,6 +89,12 @@ class Decision:
     """Only for a report: its id had already counted. That may have been in this call, if an answer was lost."""
     is_late: bool = field(default=False, compare=False)
     """Only for a report: the period of its `time` was final, so the open one was charged. False in a repetition."""
+    retry_after_ms: int | None = field(default=None, compare=False)
+    """As `retry_after` in milliseconds, while that is rounded up to a second like its header."""
+    blocked_seconds: int | None = field(default=None, compare=False)
+    """How long the client stays blocked by limits with `blockFor`. None if it is not blocked."""
+    is_unmatched: bool = field(default=False, compare=False)
+    """No policy matches, so nothing limits the request. Nodes before 0.6 do not say."""
 
     def __bool__(self) -> bool:
         return self.admitted

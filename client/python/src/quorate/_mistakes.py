@@ -42,6 +42,25 @@ def warn_of_uncounted_units(warnings: Warnings, units: Collection[str]) -> None:
     _warn(warnings, text, units)
 
 
+def warn_of_unmatched_domain(warnings: Warnings, domain: str) -> None:
+    """For a check or a reservation that no policy matches."""
+    warnings.warn_once(
+        "no policy matches a request in the domain %r, so nothing limits it; "
+        "check its domain and keys with `ratelimiter explain`",
+        domain,
+    )
+
+
+def warn_of_refunded_turn(warnings: Warnings, decision: Decision) -> None:
+    """For a reservation that was used like a check. One that only takes slots has nothing to count."""
+    limits_on_slots = decision.headers.get("ratelimit-policy", "").count('qu="concurrent-requests"')
+    if sum(limit.unit is None for limit in decision.limits) > limits_on_slots:
+        warnings.warn_once(
+            "a reservation counted nothing, so its hits were refunded and limit no rate; "
+            "to wait for a turn, use `check(wait=...)`, or else call `used`, even with 0"
+        )
+
+
 def _warn(warnings: Warnings, text: str, units: Collection[str]) -> None:
     if units:
         warnings.warn(text, ", ".join(sorted(map(repr, units))))

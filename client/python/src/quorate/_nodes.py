@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import random
 import socket
@@ -28,6 +29,8 @@ OVERDUE_SECONDS = 0.5
 """How long a node may leave all requests without a response before new calls skip it."""
 HEALTHY = (0, 0.0)
 """The rank of a node that is not overdue and has not failed recently."""
+SEARCH_EVERY = 5.0
+"""Seconds for which the result of a search for the leader holds, unless that node fails or says that it follows."""
 FORK_DELAY_MAX = 1.0
 """Seconds for which a fork waits for a slow name server."""
 RESOLVER = "quorate-resolver"
@@ -86,6 +89,10 @@ class Nodes:
         # Clients start at different nodes, and stay there to use their connections again.
         self._first = random.choice(self._nodes)
         self._prefer_leader = prefer_leader
+        self.leader: Node | None = None
+        """The node that last said so, whether or not the client prefers it."""
+        self._searched_at = -math.inf
+        self._has_resolved = False
         self._failed_at: dict[Node, float] = {}
         self._silent_since: dict[Node, float] = {}
         """When the oldest request since the node's last response was sent. Only a response or an error removes it."""
@@ -126,6 +133,30 @@ class Nodes:
             self._first = order[0]
         return order if len(order) >= ATTEMPTS_MIN else (order * ATTEMPTS_MIN)[:ATTEMPTS_MIN]
 
+    def leader_first(self) -> list[Node]:
+        """Returns each node once, for a call that waits for quota."""
+        return sorted(dict.fromkeys(self.in_order()), key=lambda node: (self._rank(node), node != self.leader))
+
+    def leader_candidates(self) -> list[Node]:
+        """Returns the healthy nodes, beginning with the last known leader, if a search for the leader is due."""
+        if time.monotonic() - self._searched_at < SEARCH_EVERY:
+            return []
+        healthy = [node for node in self.leader_first() if self._rank(node) == HEALTHY]
+        return healthy if len(healthy) > 1 else []
+
+    def note_search(self) -> None:
+        """Notes that a search for the leader has ended."""
+        self._searched_at = time.monotonic()
+
+    def _forget_leader(self, node: Node) -> None:
+        if self.leader == node:
+            self.leader = None
+            self._searched_at = -math.inf
+
+    def awaits_addresses(self) -> bool:
+        """Whether the names are being resolved for the first time."""
+        return not self._has_resolved and self._resolver.is_alive()
+
     def at(self, turn: int) -> Node:
         """Returns each node in turn, whatever is known about it."""
         nodes = self._nodes
@@ -155,10 +186,15 @@ class Nodes:
     def avoid(self, node: Node, may_fail_open: bool = False) -> None:
         """Notes that a node has failed, so that calls prefer the others."""
         self._failed_at[node] = time.monotonic() - (HEAD_START_SECONDS if may_fail_open else 0.0)
+        self._forget_leader(node)
 
     def note_answer(self, node: Node, role: str | None) -> None:
         """Notes that a node works. With `prefer_leader`, stays with it if it leads, and leaves it if it follows."""
         self._failed_at.pop(node, None)
+        if role == "leader":
+            self.leader = node
+        elif role == "follower":
+            self._forget_leader(node)
         if self._prefer_leader and role == "leader":
             self._first = node
         elif self._prefer_leader and role == "follower" and self._first == node:
@@ -200,6 +236,7 @@ class Nodes:
 
     def _resolve(self) -> None:
         self._nodes = [node for url in self._urls for node in self._nodes_of(url)]
+        self._has_resolved = True
         # The addresses of a name change, so entries must not stay forever.
         for node in self._silent_since.copy().keys() - self._nodes:
             self._silent_since.pop(node, None)

@@ -9,13 +9,20 @@ from functools import partial
 from typing import Any
 
 from ._backlog import Backlog
-from ._check import OnUnavailable, check_seconds, decide_alone, new_id
+from ._check import OnUnavailable, check_wait, decide_alone, new_id
 from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whole
 from ._holding import TTL_MIN, Holding
-from ._mistakes import warn_of_uncounted_units, warn_of_unused_amounts, warn_of_unused_costs, warn_of_unused_hits
+from ._mistakes import (
+    warn_of_refunded_turn,
+    warn_of_uncounted_units,
+    warn_of_unused_amounts,
+    warn_of_unused_costs,
+    warn_of_unused_hits,
+)
 from ._nodes import Nodes
 from ._process import PerProcess
-from ._steps import Pause, Reply, Request, Steps, call, duration, insist, line_up, turn
+from ._steps import Pause, Reply, Request, Steps, call, duration, insist, turn
+from ._waiting import WAIT_MIN, Wait
 from ._warnings import Warnings, log
 from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled
 from .errors import Denied, QuorateError, RequestRejected, Unavailable
@@ -49,10 +56,8 @@ class Reservation(Holding):
             raise ValueError(f"hits: {body['hits']} cannot be reserved; use 1 or more")
         self._warnings = warnings
         self._backlog = backlog
-        if not 0 <= check_seconds("wait", wait) <= 60:
-            raise ValueError(f"wait: {wait} is outside the range; use 0 to 60 seconds")
         self._body = {**body, "id": new_id(), "ttl": duration(ttl), "slots": whole(slots)}
-        self._wait = wait
+        self._wait = check_wait(wait)
         self._choice = choice
         self._path: str | None = None
         self._used: int | None = None
@@ -137,8 +142,7 @@ class Reservation(Holding):
     def _begin(self) -> Steps[Decision]:
         request = Request("POST", "/v1/holds", self._body, fails_open=self._choice == "allow", undo=self._undo)
         try:
-            wait = yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", self._wait)
-            decision = yield from self._reserve(request, wait)
+            decision = yield from self._reserve(request)
         except Unavailable as error:
             if error.may_have_happened:
                 self._backlog.get().add(partial(self._find_and_refund, self._timeout), self._ttl)
@@ -148,10 +152,16 @@ class Reservation(Holding):
             raise Denied(decision)
         return decision
 
-    def _reserve(self, request: Request, wait: float) -> Steps[Decision]:
-        left = yield from turn("ask", self._timeout)
+    def _note_sent(self) -> None:
         self._was_sent = True
-        reply = yield from call(self._nodes, request, left, wait)
+
+    def _reserve(self, request: Request) -> Steps[Decision]:
+        if self._wait > 0:
+            reply = yield from Wait(self._nodes, request, self._timeout, self._note_sent).run(self._wait)
+        else:
+            left = yield from turn("ask", self._timeout)
+            self._note_sent()
+            reply = yield from call(self._nodes, request, left)
         decision, body = read_decision(reply, self._body["hits"])
         warn_of_unused_amounts(self._warnings, decision, self._body["hits"])
         if decision:
@@ -189,16 +199,7 @@ class Reservation(Holding):
             was_over, self._is_over = self._is_over, True
         if was_over or self._path is None:
             return
-        has_counted = self._used is not None or bool(self._costs)
-        costs = self._costs if has_counted else dict.fromkeys(self._reserved_units, 0)
-        warn_of_uncounted_units(self._warnings, self._reserved_units.difference(costs))
-        if self.total > 0:
-            warn_of_unused_hits(self._warnings, self._decision)
-        # Nodes charge as reserved what a settlement does not name. Those before 0.4 refuse the field `costs`.
-        used: dict[str, Any] = {"costs": costs} if costs else {}
-        if self._used is not None or not costs:
-            used["hits"] = self.total
-        request = Request("POST", f"{self._path}/settle", used)
+        request = Request("POST", f"{self._path}/settle", self._usage())
         try:
             reply = yield from insist(self._nodes, request, self._timeout)
             body = read(reply, 200)
@@ -215,13 +216,30 @@ class Reservation(Holding):
         except Unavailable:
             self._backlog.get().add(partial(self._settle_later, request, self._timeout), self._ttl)
 
+    def _usage(self) -> dict[str, Any]:
+        """Returns the body of the settlement, and warns of likely mistakes in it."""
+        has_counted = self._used is not None or bool(self._costs)
+        costs = self._costs if has_counted else dict.fromkeys(self._reserved_units, 0)
+        warn_of_uncounted_units(self._warnings, self._reserved_units.difference(costs))
+        resembles_check = not self._reserved_units and (self._wait > 0 or self._body["hits"] == 1)
+        if resembles_check and not has_counted:
+            warn_of_refunded_turn(self._warnings, self._decision)
+        if self.total > 0:
+            warn_of_unused_hits(self._warnings, self._decision)
+        # Nodes charge as reserved what a settlement does not name. Those before 0.4 refuse the field `costs`.
+        used: dict[str, Any] = {"costs": costs} if costs else {}
+        if self._used is not None or not costs:
+            used["hits"] = self.total
+        return used
+
     def _settle_later(self, request: Request, timeout: float) -> Steps[None]:
         body = read((yield from call(self._nodes, request, timeout)), 200)
         warn_of_unused_costs(self._warnings, body.get("unusedCosts", ()))
 
     def _find_and_refund(self, timeout: float) -> Steps[None]:
         """The request has an id, so its repetition returns the reservation that it may have made."""
-        reply = yield from call(self._nodes, Request("POST", "/v1/holds", self._body), timeout)
+        request = Request("POST", "/v1/holds", self._body)
+        reply = yield from call(self._nodes, request.with_wait(WAIT_MIN) if self._wait else request, timeout)
         # An earlier round, or `_undo`, has refunded it.
         if reply.error_code() != "reservation_ended" and (refund := self._refund_of(read(reply, 200, 429))):
             yield from self._settle_later(refund, timeout)

@@ -67,6 +67,9 @@ class Request:
     """Whether a node will probably keep this check waiting for a quorum."""
     undo: Callable[[Reply], None] | None = None
     """Gives back what a reply grants, if it arrives after the caller has stopped waiting."""
+    headers: tuple[tuple[str, str], ...] = ()
+    wait: float = 0.0
+    """What `with_wait` has set."""
     content: bytes = field(init=False)
 
     def __post_init__(self) -> None:
@@ -79,8 +82,8 @@ class Request:
     def with_wait(self, seconds: float) -> Request:
         """Lets the node keep its answer back. The request must have a body or a query."""
         if self.body is None:
-            return replace(self, path=f"{self.path}&wait={duration(seconds)}")
-        return replace(self, body={**self.body, "wait": duration(seconds)})
+            return replace(self, path=f"{self.path}&wait={duration(seconds)}", wait=seconds)
+        return replace(self, body={**self.body, "wait": duration(seconds)}, wait=seconds)
 
 
 @dataclass(frozen=True)
@@ -105,11 +108,14 @@ class Send:
     undo: Callable[[Reply], None] | None = None
     """As `Request.undo`."""
     at: float = field(default_factory=now)
+    wait: float = 0.0
+    """How much of `timeout` the node may spend waiting."""
 
     @property
     def announced_timeout(self) -> float | None:
         """Seconds within which the node is asked to answer, so that a policy can fail open while somebody listens."""
-        seconds = self.timeout - min(RETURN_SECONDS_MAX, self.timeout / 10)
+        timeout = self.timeout - self.wait
+        seconds = timeout - min(RETURN_SECONDS_MAX, timeout / 10)
         return seconds if self.is_check and seconds < NODE_TIMEOUT else None
 
 
@@ -325,7 +331,9 @@ def attempt(
         request.is_check,
         is_alone,
         request.is_slow,
+        headers=request.headers,
         undo=request.undo,
+        wait=request.wait,
     )
     event = yield send
     if isinstance(event, HandedBack) and event.is_slow and not send.is_slow:
@@ -386,7 +394,7 @@ def call(
             reasons[str(error)], kind = None, type(error)
             break
         if isinstance(outcome, Reply):
-            if not _is_worth_repeating(nodes, request, outcome):
+            if not is_worth_repeating(nodes, request, outcome):
                 return outcome if undecided is None or outcome.is_decision else undecided
             undecided = outcome
             continue
@@ -400,7 +408,7 @@ def call(
             # A healthy node hangs up on a client that stalls for long before it has sent its request.
             is_own_fault = outcome.stalled > timeout and not outcome.is_timeout and outcome.code is None
             raise attempts.error(reason, Overloaded if is_own_fault else Unavailable)
-        if _is_final(nodes, request, outcome):
+        if is_final(nodes, request, outcome):
             break
     if undecided is not None:
         return undecided
@@ -408,14 +416,14 @@ def call(
     raise attempts.error(f"no node answered: {reason}", kind)
 
 
-def _is_final(nodes: Nodes, request: Request, failure: Failure) -> bool:
+def is_final(nodes: Nodes, request: Request, failure: Failure) -> bool:
     """Whether a node's error ends the call, although another attempt would be safe."""
     if failure.code in FULL_CODES:
         return request.fails_open or not request.is_repeatable
     return failure.code in NODE_CODES and not request.is_repeatable and not nodes.is_any_healthy()
 
 
-def _is_worth_repeating(nodes: Nodes, request: Request, reply: Reply) -> bool:
+def is_worth_repeating(nodes: Nodes, request: Request, reply: Reply) -> bool:
     """Whether the policies failed open, but another node, or the end of an election, may still bring a decision."""
     if not (request.is_check and request.is_repeatable and reply.is_undecided):
         return False

@@ -67,6 +67,7 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
                 is_soft=limit.get("soft") is True,
                 is_skipped=limit.get("skipped") is True,
                 overflow_to=limit.get("overflowTo"),
+                blocked_seconds=None if limit.get("blockedSeconds") is None else int(limit["blockedSeconds"]),
             )
             for limit in body["limits"]
         )
@@ -81,6 +82,9 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
             headers={name: reply.headers[name] for name in FORWARDED_HEADERS if name in reply.headers},
             denied_by=None if denied_by is None else f"{denied_by['policy']}/{denied_by['name']}",
             unused_costs=tuple(body.get("unusedCosts", ())),
+            retry_after_ms=None if after is None else int(body.get("retryAfterMs", int(after) * 1000)),
+            blocked_seconds=max((limit.blocked_seconds for limit in limits if limit.blocked_seconds), default=None),
+            is_unmatched=body.get("unmatched") is True,
         )
     except (KeyError, TypeError, ValueError):
         raise not_from_a_node(reply) from None

@@ -18,7 +18,7 @@ import anyio
 from ._account_calls import AccountCalls, Keys, period_query
 from ._backlog import Backlog
 from ._calls import SHUTDOWN_POLL, Call, Calls, Observer
-from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report
+from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report, waiting_check
 from ._credentials import Token, TokenSource, Trust
 from ._holding import Holding
 from ._http import Options
@@ -28,6 +28,7 @@ from ._nodes import Nodes
 from ._period_lists import AsyncPeriods, Page
 from ._process import PerProcess
 from ._reservation import Reservation
+from ._reset import Reset, reset, reset_body
 from ._slow_checks import SlowChecks
 from ._steps import Steps
 from ._warnings import Warnings
@@ -80,6 +81,7 @@ class AsyncClient:
         partial: bool = False,
         id: str | None = None,
         exactly_once: bool = False,
+        wait: float = 0.0,
         limit: tuple[int, float] | None = None,
         on_unavailable: OnUnavailable | None = None,
     ) -> Decision:
@@ -88,8 +90,15 @@ class AsyncClient:
             id = new_id()
         body = check_body(descriptors, hits, domain, partial, id, limit, costs)
         choice = self._calls.choice if on_unavailable is None else on_unavailable
-        steps = check(self._nodes, self._warnings, self._slow_checks, body, choice, self._timeout)
+        if wait == 0:
+            steps = check(self._nodes, self._warnings, self._slow_checks, body, choice, self._timeout)
+        else:
+            steps = waiting_check(self._nodes, self._warnings, body, choice, self._timeout, wait)
         return await self._run(steps, Call(self._calls, "check", domain, choice))
+
+    async def reset(self, descriptors: Descriptors, *, policy: str, domain: str = "default") -> Reset:
+        """As `Client.reset`."""
+        return await self._run(reset(self._nodes, reset_body(descriptors, policy, domain), self._timeout))
 
     def reserve(
         self,

@@ -15,7 +15,7 @@ from typing import TypeVar
 from ._account_calls import AccountCalls, Keys, period_query
 from ._backlog import Backlog
 from ._calls import SHUTDOWN_POLL, Call, Calls, Observer
-from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report
+from ._check import Descriptors, OnUnavailable, check, check_body, check_seconds, new_id, report, waiting_check
 from ._credentials import Token, TokenSource, Trust
 from ._holding import Holding
 from ._http import Options
@@ -24,6 +24,7 @@ from ._nodes import Nodes
 from ._period_lists import Page, Periods
 from ._process import PerProcess, start_thread
 from ._reservation import Reservation
+from ._reset import Reset, reset, reset_body
 from ._slow_checks import SlowChecks
 from ._steps import Steps
 from ._transport import SyncTransport
@@ -111,6 +112,7 @@ class Client:
         partial: bool = False,
         id: str | None = None,
         exactly_once: bool = False,
+        wait: float = 0.0,
         limit: tuple[int, float] | None = None,
         on_unavailable: OnUnavailable | None = None,
     ) -> Decision:
@@ -126,6 +128,8 @@ class Client:
             id: at most 64 bytes. Requests with the same id within a minute are charged once.
             exactly_once: create an id, so that the request can be sent again if a node fails meanwhile. Without an id,
                 such a request counts as unavailable, because it may have been charged.
+            wait: seconds to wait for its turn instead of being denied, in addition to the client's timeout. It is
+                denied early if the wait cannot be long enough, starts no block, and is charged exactly once.
             limit: hits and seconds. Replaces the number of hits in the limits with this window.
             on_unavailable: replaces the choice of the client.
         """
@@ -133,8 +137,24 @@ class Client:
             id = new_id()
         body = check_body(descriptors, hits, domain, partial, id, limit, costs)
         choice = self._calls.choice if on_unavailable is None else on_unavailable
-        steps = check(self._nodes, self._warnings, self._slow_checks, body, choice, self._timeout)
+        if wait == 0:
+            steps = check(self._nodes, self._warnings, self._slow_checks, body, choice, self._timeout)
+        else:
+            steps = waiting_check(self._nodes, self._warnings, body, choice, self._timeout, wait)
         return self._run(steps, Call(self._calls, "check", domain, choice))
+
+    def reset(self, descriptors: Descriptors, *, policy: str, domain: str = "default") -> Reset:
+        """Deletes the hits and blocks that one policy has for a client, as after a successful login.
+
+        It raises `Unavailable` whatever `on_unavailable` says, and `RequestRejected` if the policy does not match or
+        the token lacks the role `reset`.
+
+        Args:
+            descriptors: as for `check`.
+            policy: `namespace/name`, or a name in the namespace `default`.
+            domain: the domain of the policy.
+        """
+        return self._run(reset(self._nodes, reset_body(descriptors, policy, domain), self._timeout))
 
     def reserve(
         self,
@@ -164,7 +184,7 @@ class Client:
             partial: reserve as many hits as are left. `granted` is their number.
             limit: as for `check`.
             slots: how many slots the work takes of each `Concurrency` limit.
-            wait: how many seconds to wait if the reservation would be denied, at most 60.
+            wait: how many seconds to wait if the reservation would be denied. For a plain turn, use `check`.
             on_unavailable: replaces the choice of the client. With `allow`, the work is not counted.
         """
         body = check_body(descriptors, hits, domain, partial, None, limit, costs)

@@ -1,0 +1,122 @@
+"""Checks and reservations that wait for quota: at the leader, and in rounds, as a node waits for a minute at most."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from ._nodes import ATTEMPTS_MIN, Nodes
+from ._steps import (
+    RETRY_PAUSE,
+    Attempts,
+    Pause,
+    Reply,
+    Request,
+    Steps,
+    attempt,
+    is_final,
+    is_worth_repeating,
+    line_up,
+    turn,
+)
+from .answers import read_decision
+from .errors import Unavailable
+
+WAIT_MIN = 0.001
+"""What is sent when a wait has run out. A request without one could start a block, and would pass those that wait."""
+ROUND_MAX = 60.0
+ROUND_MIN = 1.0
+"""Keeps a denial that comes immediately from causing a busy loop."""
+QUEUE_EARLY = 30.0
+"""How many seconds before its quota returns a call joins the queue of a node."""
+ID_KEPT = 55.0
+"""Nodes remember the id of a check for a minute, so a later repetition could be charged again."""
+RESOLVER_POLL = 0.005
+
+
+class Wait:
+    """The wait of one request, which has an id."""
+
+    def __init__(
+        self, nodes: Nodes, request: Request, timeout: float, on_send: Callable[[], None] = lambda: None
+    ) -> None:
+        self._nodes = nodes
+        self._request = request
+        self._body = request.body or {}
+        self._timeout = timeout
+        self._on_send = on_send
+
+    def run(self, seconds: float) -> Steps[Reply]:
+        """Returns the reply that ends the wait. Raises `Unavailable`."""
+        end = time.monotonic() + seconds
+        yield from self._until_resolved(min(end, time.monotonic() + self._timeout / 4))
+        yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", end - time.monotonic())
+        while True:
+            start = time.monotonic()
+            reply = yield from self._round(min(end, start + ROUND_MAX))
+            if reply.status != 429 or end <= start + ROUND_MAX:
+                return reply
+            retry_ms = read_decision(reply, 0)[0].retry_after_ms
+            if retry_ms is None or retry_ms / 1000 > end - time.monotonic():
+                return reply
+            yield Pause(max(retry_ms / 1000 - QUEUE_EARLY, start + ROUND_MIN - time.monotonic(), 0.0))
+
+    def _round(self, end: float) -> Steps[Reply]:
+        """Unlike `call`, it returns to nodes that have failed, because all of them may restart during one wait."""
+        start = time.monotonic()
+        attempts = Attempts()
+        undecided: Reply | None = None
+        reason = ""
+        kind = Unavailable
+        late_attempts = 0
+        while late_attempts < ATTEMPTS_MIN:
+            try:
+                timeout = yield from turn("ask", self._timeout)
+            except Unavailable as error:
+                reason, kind = reason or str(error), type(error)
+                break
+            yield from self._find_leader(end)
+            if self._request.is_check and attempts.may_have_happened and time.monotonic() > start + ID_KEPT:
+                break
+            wait = max(end - time.monotonic(), WAIT_MIN)
+            share = timeout / ATTEMPTS_MIN
+            node = self._nodes.leader_first()[0]
+            self._on_send()
+            sent = self._request.with_wait(wait)
+            outcome = yield from attempt(self._nodes, node, sent, share, wait + share, is_waiting=True, is_alone=True)
+            late_attempts += time.monotonic() >= end
+            if isinstance(outcome, Reply):
+                if not is_worth_repeating(self._nodes, sent, outcome):
+                    return outcome if undecided is None or outcome.is_decision else undecided
+                undecided = outcome
+                attempts.add(may_have_arrived=True, code=None)
+                continue
+            reason = f"no node answered: {outcome.reason}"
+            attempts.add(outcome.may_have_arrived, outcome.code)
+            if is_final(self._nodes, sent, outcome):
+                break
+            if not (late_attempts or self._nodes.is_any_healthy()):
+                yield Pause(RETRY_PAUSE)
+        if undecided is None:
+            raise attempts.error(reason, kind)
+        return undecided
+
+    def _until_resolved(self, until: float) -> Steps[None]:
+        """A new client does not know yet that a name stands for several nodes."""
+        while self._nodes.awaits_addresses() and time.monotonic() < until:
+            yield Pause(RESOLVER_POLL)
+
+    def _find_leader(self, until: float) -> Steps[None]:
+        """Probes nodes until one answers as the leader. Only calls that wait at the same node are served in order."""
+        candidates = self._nodes.leader_candidates()
+        if not candidates:
+            return
+        body = {"domain": self._body["domain"], "descriptors": [[{"key": "quorate-probe", "value": "1"}]], "hits": 0}
+        probe = Request("POST", "/v1/check", body, headers=(("quorate-probe", "true"),))
+        for node in candidates:
+            if time.monotonic() >= until:
+                return
+            yield from attempt(self._nodes, node, probe, self._timeout / 4, self._timeout / 4)
+            if self._nodes.leader == node:
+                break
+        self._nodes.note_search()
