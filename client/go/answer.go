@@ -16,9 +16,10 @@ type answer struct {
 	Headers quotaHeaders
 	Body    struct {
 		Admitted, Unavailable bool
-		Granted               int64
+		Unmatched             bool
+		Granted, RetryAfterMs int64
 		Limits                json.RawMessage
-		DeniedBy              struct{ Policy, Name string }
+		DeniedBy              limitName
 		UnusedCosts           []string
 		Hold                  hold
 		Recorded              *bool // nil from nodes before 0.5
@@ -102,6 +103,24 @@ func (a *answer) code() string {
 	return code
 }
 
+// retryAfterMs is 0 if waiting does not help. Nodes before 0.6 send only the header.
+func (a *answer) retryAfterMs() int64 {
+	seconds, _ := strconv.ParseInt(a.Headers.RetryAfter, 10, 64)
+	return cmp.Or(a.Body.RetryAfterMs, seconds*1000)
+}
+
+func longestBlock(limits json.RawMessage) (longest time.Duration) {
+	if !bytes.Contains(limits, []byte(`"blockedSeconds"`)) { // It spares other denials the decoding.
+		return 0
+	}
+	var states []struct{ BlockedSeconds int64 }
+	_ = json.Unmarshal(limits, &states) // The denial holds even if they are unreadable.
+	for _, state := range states {
+		longest = max(longest, time.Duration(state.BlockedSeconds)*time.Second)
+	}
+	return longest
+}
+
 // readDecision returns the decision in the answer to a request for this many hits.
 func (c *Client) readDecision(a *answer, hits int64) (Decision, error) {
 	if a.isRefusal() {
@@ -112,13 +131,15 @@ func (c *Client) readDecision(a *answer, hits int64) (Decision, error) {
 	}
 	d := Decision{
 		Admitted: a.Body.Admitted, Unavailable: a.Body.Unavailable, UnusedCosts: a.Body.UnusedCosts,
-		limits: a.Body.Limits, headers: a.Headers, hold: a.Body.Hold,
+		Unmatched: a.Body.Unmatched, limits: a.Body.Limits, headers: a.Headers, hold: a.Body.Hold,
 	}
 	if d.Admitted {
 		d.Granted = cmp.Or(a.Body.Granted, max(hits, 0))
 	} else {
 		seconds, _ := strconv.Atoi(a.Headers.RetryAfter) // The header is absent if waiting does not help.
 		d.RetryAfter = time.Duration(seconds) * time.Second
+		d.RetryAfterMs = a.retryAfterMs()
+		d.BlockedFor = longestBlock(a.Body.Limits)
 		d.DeniedBy = a.Body.DeniedBy.Policy + "/" + a.Body.DeniedBy.Name
 	}
 	return d, nil

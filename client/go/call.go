@@ -35,6 +35,9 @@ func (c *call) canFailOpen() bool {
 	return c.operation == OperationCheck || c.operation == OperationReserve
 }
 
+// waitsForQuota reports whether it is a check or a reservation that may wait for its turn.
+func (c *call) waitsForQuota() bool { return c.wait > 0 && c.canFailOpen() }
+
 // attempts is a call in progress, with what its attempts have shown so far.
 type attempts struct {
 	client   *Client
@@ -60,7 +63,14 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	t := attempts{client: c, call: call, schedule: newSchedule(ctx, &call, c.config.Timeout), cause: errNotSent}
 	now, pause := t.schedule.start, pauseMin
 	for count := 1; ctx.Err() == nil && now.Before(t.schedule.end); count++ {
-		choice := c.nodes.choose(now)
+		if call.waitsForQuota() {
+			t.findLeader(ctx)
+			now = time.Now()
+			if call.operation == OperationCheck && t.mayHaveHappened && now.Sub(t.schedule.start) > idKept {
+				break
+			}
+		}
+		choice := c.nodes.choose(now, !c.config.DisableLeaderPreference || call.waitsForQuota())
 		if choice.foundOverdue && call.canFailOpen() {
 			c.outage.suspect(call.domain)
 		}
@@ -85,6 +95,16 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	return nil, t.unavailable(ctx)
 }
 
+// findLeader takes its time from the wait, so that the nodes keep all of theirs for the decision.
+func (t *attempts) findLeader(ctx context.Context) {
+	if t.schedule.waitLeft(time.Now()) < fairTime {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, t.schedule.waitEnd)
+	defer cancel()
+	t.client.nodes.findLeader(ctx, t.call.domain, t.client.config.Timeout/4)
+}
+
 // try makes one attempt, and returns the answer that ends the call, or nil.
 func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	out, end := t.outgoing(start), start.Add(t.schedule.patience(start, t.schedule.end))
@@ -98,6 +118,9 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	t.client.outage.learn(&t.call, a)
 	if err == nil && !a.Body.Unavailable {
 		t.client.nodes.succeeded(n, a.role)
+		if t.call.operation == OperationReserve {
+			a.Body.Hold.sentAt = start
+		}
 		if a.isDecision() {
 			n.decisions.Add(1)
 		}
@@ -155,7 +178,7 @@ func (t *attempts) outgoing(now time.Time) outgoing {
 func (t *attempts) send(ctx context.Context, n *node, out outgoing, end time.Time) (*answer, error) {
 	ctx, cancel := withNetworkDeadline(ctx, end)
 	defer cancel()
-	if t.call.operation != OperationCheck {
+	if t.call.operation != OperationCheck || t.call.waitsForQuota() {
 		return n.exchange(ctx, out)
 	}
 	if t.client.config.DisableCombining {

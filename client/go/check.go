@@ -123,6 +123,8 @@ func (c *Client) conclude(
 		decision, err = c.onUnavailable(domain, err)
 	case decision.Unavailable:
 		c.warnings.warn(openByPolicy, slog.String("domain", domain))
+	case decision.Unmatched && operation != OperationReport: // A report has a warning of its own.
+		c.warnings.warnOnce(unmatchedDomain, domain, slog.String("domain", escaped(domain)))
 	}
 	if c.observer != nil {
 		c.observe(ctx, Observation{

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,6 +24,10 @@ type Decision struct {
 	RetryAfter  time.Duration // 0 in a denial means that waiting does not help
 	Unavailable bool          // nobody decided; Admitted follows OnUnavailable or the policies
 	UnusedCosts []string      // the units that no matching limit has, such as misspelled ones
+
+	RetryAfterMs int64         // in milliseconds, while RetryAfter is rounded up to a second like its header
+	BlockedFor   time.Duration // in a denial: how long the client stays blocked by limits with blockFor
+	Unmatched    bool          // no policy matches, so nothing limits the request; nodes before 0.6 do not say
 
 	// Only [Client.Report] and [Client.ReportAt] set these four.
 	Recorded bool   // a limit took the report; always true with nodes before 0.5
@@ -68,6 +73,12 @@ func (d Decision) Remaining(unit string) (least int64, ok bool) {
 		}
 	}
 	return least, ok
+}
+
+// limitsHits reports whether a limit counts hits, and not costs or slots.
+func (d Decision) limitsHits() bool {
+	withoutUnit := slices.DeleteFunc(d.Limits(), func(limit Limit) bool { return limit.Unit != "" })
+	return len(withoutUnit) > strings.Count(d.headers.Policy, `qu="concurrent-requests"`)
 }
 
 // SetHeaders sets RateLimit-Policy, RateLimit and Retry-After in h, if the decision has them.

@@ -22,20 +22,7 @@ const (
 // invalid UTF-8 and could thereby charge another customer.
 func (r *Request) encode(defaultHits int64, bytesMax int) ([]byte, error) {
 	w := jsonWriter{body: make([]byte, 0, 160)}
-	w.syntax(`{"domain":`)
-	w.text(r.domain())
-
-	w.syntax(`,"descriptors":[`)
-	if r.ClientID != "" || len(r.Descriptors) == 0 {
-		w.syntax(`[`)
-		w.entry("client_id", r.ClientID)
-		w.endList(`],`)
-	}
-	for _, descriptor := range r.Descriptors {
-		w.descriptor(descriptor)
-	}
-	w.endList(`]`)
-
+	w.begin(r)
 	w.syntax(`,"hits":`)
 	w.number(r.hits(defaultHits))
 	if len(r.Costs) > 0 {
@@ -54,18 +41,38 @@ func (r *Request) encode(defaultHits int64, bytesMax int) ([]byte, error) {
 		w.syntax(`,"id":`)
 		w.text(randomID())
 	}
-	w.syntax(`}`)
-
-	if w.hasInvalidText || len(w.body) > bytesMax {
-		return nil, invalid("a key, value, unit, domain or ID is not valid UTF-8, or far too long; encode or hash it")
-	}
-	return w.body, nil
+	return w.finish(bytesMax)
 }
 
 // A jsonWriter builds a body. Each element of a list ends with a comma, and endList removes the last.
 type jsonWriter struct {
 	body           []byte
 	hasInvalidText bool
+}
+
+// begin opens the body with the domain and the descriptors.
+func (w *jsonWriter) begin(r *Request) {
+	w.syntax(`{"domain":`)
+	w.text(r.domain())
+
+	w.syntax(`,"descriptors":[`)
+	if r.ClientID != "" || len(r.Descriptors) == 0 {
+		w.syntax(`[`)
+		w.entry("client_id", r.ClientID)
+		w.endList(`],`)
+	}
+	for _, descriptor := range r.Descriptors {
+		w.descriptor(descriptor)
+	}
+	w.endList(`]`)
+}
+
+func (w *jsonWriter) finish(bytesMax int) ([]byte, error) {
+	w.syntax(`}`)
+	if w.hasInvalidText || len(w.body) > bytesMax {
+		return nil, invalid("a key, value, unit, domain or ID is not valid UTF-8, or far too long; encode or hash it")
+	}
+	return w.body, nil
 }
 
 func (w *jsonWriter) syntax(syntax string) { w.body = append(w.body, syntax...) }

@@ -9,15 +9,17 @@ import (
 
 // nodes chooses the node for each attempt.
 type nodes struct {
-	endpoints    []*endpoint
-	preferLeader bool
+	endpoints     []*endpoint
+	firstResolved chan struct{} // closed when all names have been looked up once
+	noteResolved  func()
 
 	mu         sync.Mutex
 	all        []*node // never empty
-	leader     *node   // one of all; nil if it is unknown or not preferred
+	leader     *node   // one of all; nil if it is unknown
 	turn       int
 	probeTurn  int
 	resolvedAt time.Time
+	searchedAt time.Time // when the last search for the leader ended
 }
 
 // A choice is the node for an attempt.
@@ -33,7 +35,8 @@ func newNodes(config Config, credentials *credentials, tracing *tracing) (*nodes
 	}
 	// Clients that start together should not all begin with the same node.
 	turn := rand.IntN(addressesMax)
-	ns := &nodes{preferLeader: !config.DisableLeaderPreference, turn: turn, probeTurn: turn}
+	ns := &nodes{firstResolved: make(chan struct{}), turn: turn, probeTurn: turn}
+	ns.noteResolved = sync.OnceFunc(func() { close(ns.firstResolved) })
 	for _, url := range config.URLs {
 		e, err := newEndpoint(url, config, credentials, tracing)
 		if err != nil {
@@ -46,11 +49,11 @@ func newNodes(config Config, credentials *credentials, tracing *tracing) (*nodes
 }
 
 // choose returns the best node, and asks the overdue ones that it skips whether they are back.
-func (ns *nodes) choose(now time.Time) choice {
+func (ns *nodes) choose(now time.Time, preferLeader bool) choice {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	ns.resolveIfOlder(resolveEvery, now)
-	c := choice{node: ns.best(now), nodeCount: len(ns.all)}
+	c := choice{node: ns.best(now, preferLeader), nodeCount: len(ns.all)}
 	for _, n := range ns.all {
 		if n.isOverdue(now) {
 			c.foundOverdue = true
@@ -63,11 +66,13 @@ func (ns *nodes) choose(now time.Time) choice {
 }
 
 // best returns the leader, or else the next healthy node, or else the least bad one. It needs ns.mu.
-func (ns *nodes) best(now time.Time) *node {
-	if ns.leader != nil && !ns.leader.isOverdue(now) {
+func (ns *nodes) best(now time.Time, preferLeader bool) *node {
+	if ns.leader != nil && ns.leader.isOverdue(now) {
+		ns.forgetLeader()
+	}
+	if ns.leader != nil && preferLeader {
 		return ns.leader
 	}
-	ns.leader = nil
 	for range ns.all {
 		ns.turn = (ns.turn + 1) % len(ns.all)
 		if n := ns.all[ns.turn]; n.isHealthy(now) {
@@ -123,8 +128,8 @@ func (ns *nodes) succeeded(n *node, role string) {
 	n.failedAt = time.Time{}
 	switch {
 	case role == "follower" && ns.leader == n:
-		ns.leader = nil
-	case role == "leader" && ns.leader != n && ns.preferLeader && slices.Contains(ns.all, n):
+		ns.forgetLeader()
+	case role == "leader" && ns.leader != n && slices.Contains(ns.all, n):
 		ns.leader = n
 	}
 }
@@ -134,7 +139,7 @@ func (ns *nodes) failed(n *node, now time.Time) {
 	defer ns.mu.Unlock()
 	n.failedAt = now
 	if ns.leader == n {
-		ns.leader = nil
+		ns.forgetLeader()
 	}
 }
 

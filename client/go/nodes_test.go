@@ -36,7 +36,7 @@ func wantBest(t *testing.T, ns *nodes, now time.Time, want ...string) {
 	t.Helper()
 	var got []string
 	for range want {
-		got = append(got, ns.best(now).address)
+		got = append(got, ns.best(now, true).address)
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -13,7 +13,7 @@ import (
 type ReserveOptions struct {
 	TTL   time.Duration // how long it outlasts a crash of this process: 1 s to 24 h, by default a minute
 	Slots int64         // of each concurrency limit; 0 means 1
-	Wait  time.Duration // how long to wait for quota in addition to Config.Timeout, at most a minute
+	Wait  time.Duration // how long to wait for quota in addition to Config.Timeout
 }
 
 // A Reservation is an estimate that stays charged until it is settled. Goroutines may share it.
@@ -61,9 +61,13 @@ func (c *Client) Reserve(ctx context.Context, estimate Request, options ReserveO
 
 	upkeep := newUpkeep(c, &estimate, options.TTL)
 	renewing, stopRenewing := context.WithCancel(c.open)
-	go upkeep.renew(renewing, decision.hold, start)
+	go upkeep.renew(renewing, decision.hold)
+	resemblesCheck := len(estimate.Costs) == 0 && (options.Wait > 0 || estimate.hits(1) == 1)
 	reservation := NewReservation(decision, func(used Usage) (Settlement, error) {
 		stopRenewing()
+		if resemblesCheck && used.Hits == nil && len(used.Costs) == 0 && decision.limitsHits() {
+			c.warnings.warnOnce(refundedTurn, "")
+		}
 		return upkeep.settle(decision.hold, upkeep.complete(used))
 	})
 	reservation.warnings = c.warnings
@@ -88,11 +92,14 @@ func (c *Client) reserve(ctx context.Context, estimate *Request, options Reserve
 		operation: OperationReserve, domain: estimate.domain(), repeatable: true,
 		wait: c.waitWithin(ctx, options.Wait),
 		withWait: func(left time.Duration) (string, []byte) {
+			if options.Wait > 0 {
+				left = max(left, waitMin)
+			}
 			return holdsPath, fmt.Appendf(nil, `{"wait":%q,"ttl":%q,"slots":%d,%s`,
 				duration(left), duration(options.TTL), cmp.Or(options.Slots, 1), fields)
 		},
 	}
-	answer, err := c.decide(ctx, request)
+	answer, err := c.decideInRounds(ctx, request)
 	if err != nil {
 		// A caller with its own ID can still get the reservation by repeating the call.
 		if asUnavailable(err).MayHaveHappened && estimate.ID == "" {
@@ -101,17 +108,6 @@ func (c *Client) reserve(ctx context.Context, estimate *Request, options Reserve
 		return Decision{}, err
 	}
 	return c.readDecision(answer, estimate.hits(1))
-}
-
-// waitWithin shortens a wait for quota so that a denial arrives before the deadline of ctx.
-// Otherwise OnUnavailable would apply.
-func (c *Client) waitWithin(ctx context.Context, wait time.Duration) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		left := time.Until(deadline)
-		forAnswer := max(min(left/4, c.config.Timeout), fairTime)
-		wait = min(wait, left-forAnswer)
-	}
-	return max(wait, 0)
 }
 
 // NewReservation returns a reservation whose first Settle calls settle with what was counted.

@@ -38,7 +38,7 @@ func TestRefundDoesNotWaitForQuota(t *testing.T) {
 	go c.Reserve(ctx, Request{}, ReserveOptions{Wait: time.Minute})
 	expectPath(t, fake, holdsPath)
 	cancel()
-	if again := expectPath(t, fake, holdsPath); !strings.Contains(again.body, `"wait":"0h0m0s0ms"`) {
+	if again := expectPath(t, fake, holdsPath); !strings.Contains(again.body, `"wait":"0h0m0s1ms"`) {
 		t.Errorf("got %s", again.body)
 	}
 }
@@ -115,7 +115,7 @@ func TestRenewalLeavesAFrozenNodeInTimeForTheGrantedTTL(t *testing.T) {
 	c := newClient(t, Config{}, fake.url)
 	c.config.Timeout = time.Hour
 	// A policy's holdTimeout can shorten the TTL, and the granted time includes the wait for quota.
-	go newUpkeep(c, &Request{}, time.Hour).renew(c.open, hold{"h1", 601}, time.Now().Add(-600*time.Second))
+	go newUpkeep(c, &Request{}, time.Hour).renew(c.open, hold{"h1", 601, time.Now().Add(-600 * time.Second)})
 	for range 2 {
 		expectPath(t, fake, "/v1/holds/h1/renew")
 	}

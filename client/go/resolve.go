@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -20,9 +21,18 @@ func (ns *nodes) resolveIfOlder(age time.Duration, now time.Time) {
 		return
 	}
 	ns.resolvedAt = now
+	var lookups sync.WaitGroup
 	for _, e := range ns.endpoints {
-		go func() { ns.update(e, e.resolve()) }()
+		lookups.Add(1)
+		go func() {
+			defer lookups.Done()
+			ns.update(e, e.resolve())
+		}()
 	}
+	go func() {
+		lookups.Wait()
+		ns.noteResolved()
+	}()
 }
 
 // resolve returns the addresses of the endpoint's name, or none if it does not resolve.
@@ -55,7 +65,7 @@ func (ns *nodes) update(e *endpoint, addresses []string) {
 			ns.all = append(ns.all, &node{endpoint: e, address: address})
 		}
 	}
-	if !slices.Contains(ns.all, ns.leader) {
-		ns.leader = nil
+	if ns.leader != nil && !slices.Contains(ns.all, ns.leader) {
+		ns.forgetLeader()
 	}
 }

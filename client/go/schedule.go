@@ -55,7 +55,7 @@ func (s *schedule) patience(now, end time.Time) time.Duration {
 // answerBy returns by when a node should answer a check, or zero if it does so anyway. It ignores
 // the caller's deadline, with which a caller could make a policy fail open.
 func (s *schedule) answerBy(now time.Time) time.Time {
-	patience := s.patience(now, s.ownEnd)
+	patience := s.patience(now, s.ownEnd) - s.waitLeft(now) // The node adds the wait itself.
 	announced := patience - min(returnTripMax, patience/10)
 	if announced >= nodeTimeout {
 		return time.Time{}

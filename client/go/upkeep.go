@@ -24,6 +24,7 @@ const (
 type hold struct {
 	ID               string
 	ExpiresInSeconds float64 // from when the request was sent
+	sentAt           time.Time
 }
 
 // An upkeep renews and settles one reservation. Its requests carry nothing from the caller's context.
@@ -37,8 +38,9 @@ func newUpkeep(client *Client, estimate *Request, ttl time.Duration) *upkeep {
 	return &upkeep{client: client, ttl: ttl, units: slices.Sorted(maps.Keys(estimate.Costs))}
 }
 
-// renew keeps a hold alive until ctx ends. The request for the hold began at sent.
-func (u *upkeep) renew(ctx context.Context, h hold, sent time.Time) {
+// renew keeps a hold alive until ctx ends.
+func (u *upkeep) renew(ctx context.Context, h hold) {
+	sent := h.sentAt
 	renewal := call{path: holdsPath + "/" + h.ID + "/renew", body: []byte(`{"ttl":"` + duration(u.ttl) + `"}`), lane: upkeepLane}
 	for {
 		left := time.Duration(h.ExpiresInSeconds*float64(time.Second)) - time.Since(sent)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -11,6 +13,7 @@ import (
 const (
 	warnEvery   = time.Minute            // for each kind, because a problem repeats with every request
 	logPatience = 100 * time.Millisecond // how long a caller waits for the logger
+	subjectsMax = 100                    // of a kind that is logged once for each; nodes refuse long domains
 )
 
 // A warning is a kind of message. Each kind has its own throttle, so that none hides another.
@@ -29,6 +32,8 @@ const (
 	staleToken
 	staleCAs
 	unrecordedReport
+	unmatchedDomain
+	refundedTurn
 	unusedCosts
 	uncountedCosts
 	lateCount
@@ -58,6 +63,8 @@ var messages = [warningKinds]string{
 	staleToken:         "the token was not reloaded, so the previous one stays in use",
 	staleCAs:           "the CAs were not reloaded, so the previous ones stay in use",
 	unrecordedReport:   "a report was not recorded, so it is not billed; check its domain, keys and units",
+	unmatchedDomain:    "no policy matches a request, so nothing limits it; check its domain and keys with `ratelimiter explain`",
+	refundedTurn:       "a reservation counted nothing, so its hits were refunded and limit no rate; to wait for a turn, use Client.Wait, or else call Add, even with 0",
 	unusedCosts:        "costs were not charged, because no limit of the reservation has their unit; check the spelling",
 	uncountedCosts:     "reserved costs were not counted, so they stay charged; count each unit, even if it is 0",
 	lateCount:          "an amount was counted after its reservation was settled, so it is not charged",
@@ -76,8 +83,10 @@ var messages = [warningKinds]string{
 type warnings struct {
 	logger *slog.Logger // nil for whichever is slog's default at the time
 	kinds  [warningKinds]struct {
-		loggedAt  atomic.Pointer[time.Time]
-		isWriting atomic.Bool
+		loggedAt     atomic.Pointer[time.Time]
+		isWriting    atomic.Bool
+		subjects     sync.Map // of warnOnce
+		subjectCount atomic.Int64
 	}
 }
 
@@ -93,17 +102,39 @@ func (w *warnings) warn(kind warning, details ...slog.Attr) {
 	}
 }
 
-// log writes a message from another goroutine, because a logger blocks if nobody reads its pipe.
-// While a message is stuck, further ones of its kind are dropped.
-func (w *warnings) log(level slog.Level, kind warning, details ...slog.Attr) {
-	isWriting := &w.kinds[kind].isWriting
-	if !isWriting.CompareAndSwap(false, true) {
+// warnOnce logs once for each subject. Those beyond subjectsMax share the throttle of their kind.
+func (w *warnings) warnOnce(kind warning, subject string, details ...slog.Attr) {
+	state := &w.kinds[kind]
+	if _, isKnown := state.subjects.Load(subject); isKnown {
 		return
 	}
+	if state.subjectCount.Load() >= subjectsMax {
+		w.warn(kind, details...)
+	} else if _, isKnown := state.subjects.LoadOrStore(subject, nil); !isKnown {
+		state.subjectCount.Add(1)
+		w.write(slog.LevelWarn, kind, details, func() {})
+	}
+}
+
+// escaped makes text safe for any handler of slog.
+func escaped(text string) string {
+	quoted := strconv.Quote(text)
+	return quoted[1 : len(quoted)-1]
+}
+
+// log writes a message. While one is stuck, further ones of its kind are dropped.
+func (w *warnings) log(level slog.Level, kind warning, details ...slog.Attr) {
+	if isWriting := &w.kinds[kind].isWriting; isWriting.CompareAndSwap(false, true) {
+		w.write(level, kind, details, func() { isWriting.Store(false) })
+	}
+}
+
+// write uses another goroutine, because a logger blocks if nobody reads its pipe.
+func (w *warnings) write(level slog.Level, kind warning, details []slog.Attr, then func()) {
 	waiting, done := context.WithTimeout(context.Background(), logPatience)
 	go func() {
 		defer done()
-		defer isWriting.Store(false)
+		defer then()
 		defer func() { _ = recover() }() // There is nowhere to report the panic of a logger.
 		cmp.Or(w.logger, slog.Default()).LogAttrs(context.Background(), level, "quorate: "+messages[kind], details...)
 	}()

@@ -20,17 +20,29 @@ type Fake struct {
 	// but a denial does not, and a report takes only Late from the decision. Set it before the first call.
 	Decide func(quorate.Request) (quorate.Decision, error)
 
+	// OnReset, if set, gets each reset, and its error fails it. A reset does not reach Decide.
+	OnReset func(request quorate.Request, policy string) error
+
 	mu    sync.Mutex
 	calls []Call
 }
 
-var _ quorate.Limiter = (*Fake)(nil)
+var (
+	_ quorate.Limiter  = (*Fake)(nil)
+	_ quorate.Waiter   = (*Fake)(nil)
+	_ quorate.Resetter = (*Fake)(nil)
+)
 
-// A Call is a check, reservation or report that a [Fake] has received.
+// OperationReset marks the [Call] of a reset.
+const OperationReset quorate.Operation = "reset"
+
+// A Call is a check, reservation, report or reset that a [Fake] has received.
 type Call struct {
 	Operation quorate.Operation
 	Request   quorate.Request
 	Time      time.Time      // what was given to ReportAt
+	Wait      time.Duration  // what was given to Wait or Reserve; a fake answers immediately
+	Policy    string         // what was given to Reset
 	Settled   *quorate.Usage // what was counted in a reservation; nil until it is settled
 
 	_ struct{} // Literals must name their fields, so that more can be added.
@@ -45,8 +57,26 @@ func (f *Fake) Calls() []Call {
 
 // Check returns the result of Decide. Like the real client, it fails if ctx has ended.
 func (f *Fake) Check(ctx context.Context, request quorate.Request) (quorate.Decision, error) {
-	f.record(quorate.OperationCheck, request, time.Time{})
+	f.record(Call{Operation: quorate.OperationCheck, Request: request})
 	return f.decide(ctx, request)
+}
+
+// Wait is like Check, and records how long the caller would have waited.
+func (f *Fake) Wait(ctx context.Context, request quorate.Request, atMost time.Duration) (quorate.Decision, error) {
+	f.record(Call{Operation: quorate.OperationCheck, Request: request, Wait: atMost})
+	return f.decide(ctx, request)
+}
+
+// Reset records the call, and returns the error of OnReset.
+func (f *Fake) Reset(ctx context.Context, request quorate.Request, policy string) (quorate.Reset, error) {
+	f.record(Call{Operation: OperationReset, Request: request, Policy: policy})
+	if err := ctx.Err(); err != nil {
+		return quorate.Reset{}, &quorate.UnavailableError{Err: err}
+	}
+	if f.OnReset == nil {
+		return quorate.Reset{}, nil
+	}
+	return quorate.Reset{}, f.OnReset(request, policy)
 }
 
 // Report records what was spent.
@@ -56,7 +86,7 @@ func (f *Fake) Report(ctx context.Context, spent quorate.Request) (quorate.Decis
 
 // ReportAt records what was spent, and when.
 func (f *Fake) ReportAt(ctx context.Context, spent quorate.Request, at time.Time) (quorate.Decision, error) {
-	f.record(quorate.OperationReport, spent, at)
+	f.record(Call{Operation: quorate.OperationReport, Request: spent, Time: at})
 	spent.NoHits = spent.NoHits || spent.Hits == 0 // Only in a report, 0 does not mean 1.
 	decision, err := f.decide(ctx, spent)
 	if err != nil {
@@ -67,8 +97,8 @@ func (f *Fake) ReportAt(ctx context.Context, spent quorate.Request, at time.Time
 
 // Reserve returns a [*quorate.DeniedError] if Decide denies the estimate. Settling the reservation
 // sets Settled in its [Call].
-func (f *Fake) Reserve(ctx context.Context, estimate quorate.Request, _ quorate.ReserveOptions) (*quorate.Reservation, error) {
-	index := f.record(quorate.OperationReserve, estimate, time.Time{})
+func (f *Fake) Reserve(ctx context.Context, estimate quorate.Request, options quorate.ReserveOptions) (*quorate.Reservation, error) {
+	index := f.record(Call{Operation: quorate.OperationReserve, Request: estimate, Wait: options.Wait})
 	decision, err := f.decide(ctx, estimate)
 	if err != nil {
 		return nil, err
@@ -85,14 +115,15 @@ func (f *Fake) Reserve(ctx context.Context, estimate quorate.Request, _ quorate.
 }
 
 // record returns the index of the call. It copies the maps, which the caller may reuse.
-func (f *Fake) record(operation quorate.Operation, request quorate.Request, at time.Time) int {
+func (f *Fake) record(call Call) int {
+	request := &call.Request
 	request.Costs, request.Descriptors = maps.Clone(request.Costs), slices.Clone(request.Descriptors)
 	for i, descriptor := range request.Descriptors {
 		request.Descriptors[i] = maps.Clone(descriptor)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.calls = append(f.calls, Call{Operation: operation, Request: request, Time: at})
+	f.calls = append(f.calls, call)
 	return len(f.calls) - 1
 }
 
@@ -151,7 +182,7 @@ func Quota(limit int64) func(quorate.Request) (quorate.Decision, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		key := fmt.Sprintf("%q %q %q", cmp.Or(request.Domain, "default"), request.ClientID, request.Descriptors)
-		decision := quorate.Decision{DeniedBy: "test/fake/quota", RetryAfter: time.Minute}
+		decision := quorate.Decision{DeniedBy: "test/fake/quota", RetryAfter: time.Minute, RetryAfterMs: time.Minute.Milliseconds()}
 		if total := used[key] + hits(request); total <= limit {
 			used[key] = max(total, 0)
 			decision = quorate.Decision{Admitted: true, Granted: max(hits(request), 0)}

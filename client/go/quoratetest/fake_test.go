@@ -73,3 +73,17 @@ func TestLimitCanOverflow(t *testing.T) {
 		t.Errorf("%d are left of %+v", left, decision.Limits())
 	}
 }
+
+func TestWaitAndResetAreRecorded(t *testing.T) {
+	refused := errors.New("refused")
+	fake := &quoratetest.Fake{Decide: quoratetest.Quota(0), OnReset: func(quorate.Request, string) error { return refused }}
+	if decision, err := fake.Wait(context.Background(), quorate.Request{}, time.Hour); err != nil || decision.Admitted {
+		t.Errorf("got %+v and %v", decision, err)
+	}
+	if _, err := fake.Reset(context.Background(), quorate.Request{}, "default/logins"); err != refused {
+		t.Errorf("got %v", err)
+	}
+	if calls := fake.Calls(); calls[0].Wait != time.Hour || calls[1].Operation != quoratetest.OperationReset || calls[1].Policy != "default/logins" {
+		t.Errorf("got %+v", calls)
+	}
+}

@@ -35,7 +35,7 @@ type call struct {
 	Partial, ExactlyOnce bool
 	Limit                struct{ Hits, WindowMs int64 }
 	Time                 time.Time
-	TTLMs                int64
+	TTLMs, WaitMs        int64
 	DeadlineMs           *float64
 	Quietly, Wait        bool
 	Rate, Seconds        float64
@@ -111,13 +111,16 @@ func run(ctx context.Context, c call) (object, error) {
 	case "check":
 		decision, err := check(ctx, client, c)
 		return decisionJSON(decision), err
+	case "reset":
+		done, err := client.Reset(ctx, quorate.Request{Domain: c.Domain, Descriptors: c.Descriptors}, c.Policy)
+		return object{"reset": done.Reset, "skipped": done.Skipped}, err
 	case "load":
 		return object{"samples": load(ctx, client, c)}, nil
 	case "report":
 		decision, err := report(ctx, client, c)
 		return decisionJSON(decision), err
 	case "reserve":
-		reservation, err := client.Reserve(ctx, c.request(), quorate.ReserveOptions{TTL: milliseconds(c.TTLMs)})
+		reservation, err := client.Reserve(ctx, c.request(), quorate.ReserveOptions{TTL: milliseconds(c.TTLMs), Wait: milliseconds(c.WaitMs)})
 		if err != nil {
 			return nil, err
 		}
@@ -186,6 +189,9 @@ func (c call) request() quorate.Request {
 }
 
 func check(ctx context.Context, client *quorate.Client, c call) (quorate.Decision, error) {
+	if c.WaitMs > 0 {
+		return client.Wait(ctx, c.request(), milliseconds(c.WaitMs))
+	}
 	if c.DeadlineMs == nil {
 		return client.Check(ctx, c.request())
 	}

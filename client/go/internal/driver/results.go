@@ -34,10 +34,14 @@ func decisionJSON(d quorate.Decision) object {
 	result := object{
 		"admitted": d.Admitted, "granted": d.Granted, "limits": limits, "deniedBy": d.DeniedBy,
 		"unavailable": d.Unavailable, "unusedCosts": d.UnusedCosts, "headers": headers,
-		"recorded": d.Recorded, "reason": d.Reason, "repeated": d.Repeated, "late": d.Late,
+		"recorded": d.Recorded, "reason": d.Reason, "repeated": d.Repeated, "late": d.Late, "unmatched": d.Unmatched,
 	}
 	if d.RetryAfter > 0 {
 		result["retryAfter"] = d.RetryAfter.Seconds()
+		result["retryAfterMs"] = d.RetryAfterMs
+	}
+	if d.BlockedFor > 0 {
+		result["blockedSeconds"] = d.BlockedFor.Seconds()
 	}
 	if remaining, ok := d.Remaining(""); ok {
 		result["remaining"] = remaining

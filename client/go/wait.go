@@ -1,0 +1,97 @@
+package quorate
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+const (
+	// waitMin is sent when a wait has run out. A request without a wait could start a block, and
+	// would pass those that wait.
+	waitMin = time.Millisecond
+	// roundMax is the longest wait that a node accepts.
+	roundMax = time.Minute
+	// roundMin keeps a denial that comes immediately from causing a busy loop.
+	roundMin = time.Second
+	// queueEarly is how long before its quota returns a call joins the queue of a node.
+	queueEarly = 30 * time.Second
+	// Nodes remember the id of a check for a minute, so a later repetition could be charged again.
+	idKept = 55 * time.Second
+)
+
+// A Waiter waits for a turn, as [Client.Wait] does.
+type Waiter interface {
+	Wait(ctx context.Context, request Request, atMost time.Duration) (Decision, error)
+}
+
+var _ Waiter = (*Client)(nil)
+
+// Wait is a [Client.Check] that waits for its turn instead of being denied. Config.Timeout comes in
+// addition, and the wait ends before the deadline of ctx. If it cannot be long enough, the result is
+// a denial, not an error. The request starts no block, and is charged exactly once.
+func (c *Client) Wait(ctx context.Context, request Request, atMost time.Duration) (Decision, error) {
+	start := time.Now()
+	decision, err := c.wait(ctx, &request, max(atMost, waitMin))
+	return c.conclude(ctx, OperationCheck, request.domain(), start, decision, err)
+}
+
+func (c *Client) wait(ctx context.Context, request *Request, atMost time.Duration) (Decision, error) {
+	if err := c.begin(); err != nil {
+		return Decision{}, err
+	}
+	defer c.end()
+	request.ExactlyOnce = true
+	body, err := request.encode(1, checkBytesMax)
+	if err != nil {
+		return Decision{}, err
+	}
+	answer, err := c.decideInRounds(ctx, call{
+		operation: OperationCheck, domain: request.domain(), repeatable: true, lane: waitLane,
+		wait: c.waitWithin(ctx, atMost),
+		withWait: func(left time.Duration) (string, []byte) {
+			return checkPath, fmt.Appendf(nil, `{"wait":%q,%s`, duration(max(left, waitMin)), body[len("{"):])
+		},
+	})
+	if err != nil {
+		return Decision{}, err
+	}
+	return c.readDecision(answer, request.hits(1))
+}
+
+// decideInRounds is like decide for a call whose wait may be longer than a node accepts.
+func (c *Client) decideInRounds(ctx context.Context, call call) (*answer, error) {
+	for left := call.wait; ; {
+		start := time.Now()
+		call.wait = min(left, roundMax)
+		a, err := c.decide(ctx, call)
+		if err != nil || left <= roundMax || !a.isDecision() || a.Body.Admitted {
+			return a, err
+		}
+		retry := time.Duration(a.retryAfterMs()) * time.Millisecond
+		if retry <= 0 || retry > left-time.Since(start) {
+			return a, nil
+		}
+		if !sleep(ctx, max(retry-queueEarly, roundMin-time.Since(start))) {
+			if isCanceled(ctx) {
+				return nil, &UnavailableError{Err: ctx.Err()}
+			}
+			return a, nil
+		}
+		left = max(left-time.Since(start), waitMin)
+	}
+}
+
+// waitWithin shortens a wait for quota so that a denial arrives before the deadline of ctx.
+// Otherwise OnUnavailable would apply.
+func (c *Client) waitWithin(ctx context.Context, wait time.Duration) time.Duration {
+	if wait <= 0 {
+		return 0
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		left := time.Until(deadline)
+		forAnswer := max(min(left/4, c.config.Timeout), fairTime)
+		wait = min(wait, left-forAnswer)
+	}
+	return max(wait, waitMin)
+}
