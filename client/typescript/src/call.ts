@@ -1,9 +1,11 @@
 // One call: sends a message to one node after the other until one answers, for as long as that cannot charge twice.
 
 import type { Credentials } from "./credentials.js";
+import { DAY_MS } from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
 import { describeFailure, Failures } from "./failures.js";
 import type { Flood } from "./flood.js";
+import type { LeaderSearch } from "./leader.js";
 import { hasFailedOpen, isDeclined, isReply, type Message, type Outcome, type Reply, type Sender } from "./messages.js";
 import type { Node } from "./node.js";
 import type { Nodes } from "./nodes.js";
@@ -22,6 +24,8 @@ export const FAIR_TIME_MS = 100;
 const HEAD_START_MS = 1000;
 /** Nodes remember an `id` for a minute, and would charge a later repetition again. */
 const REPEAT_MAX_MS = 50_000;
+/** The same for a check that waits, which may have been admitted at any time since it began. */
+const ID_KEPT_MS = 55_000;
 /** How long a node waits for a decision, unless the request asks for less. */
 const NODE_TIMEOUT_MS = 3000;
 /** The most that is left for the answer's way back. */
@@ -36,6 +40,8 @@ export interface CallSpec {
   isRepeatable: boolean;
   /** How long a node may hold its answer, in addition to the timeout. */
   waitMs?: number;
+  /** How long the call sleeps before its wait and its timeout begin. */
+  delayMs?: number;
   /** Only for a check, a reservation or a report. */
   domain?: string;
   /** The request is admitted if no node decides, so it does not wait during a known outage. */
@@ -45,6 +51,7 @@ export interface CallSpec {
 /** What all calls of a client share. */
 export interface Cluster {
   readonly nodes: Nodes;
+  readonly leaderSearch: LeaderSearch;
   readonly outage: Outage;
   /** Counts checks, reservations and reports. */
   readonly flood: Flood;
@@ -64,7 +71,7 @@ export class Call {
   readonly #cluster: Cluster;
   readonly #signal: AbortSignal | undefined;
   readonly #timeoutMs: number;
-  readonly #startedAt = performance.now();
+  readonly #startedAt: number;
   readonly #waitEnd: number;
   #deadline: number;
   readonly #failures = new Failures();
@@ -89,7 +96,8 @@ export class Call {
     this.#cluster = cluster;
     this.#signal = signal;
     this.#timeoutMs = timeoutMs;
-    this.#waitEnd = now + (spec.waitMs ?? 0);
+    this.#startedAt = now + (spec.delayMs ?? 0);
+    this.#waitEnd = this.#startedAt + (spec.waitMs ?? 0);
     this.#deadline = this.#waitEnd + timeoutMs;
     if (spec.failsOpen) cluster.outage.called(now);
   }
@@ -98,12 +106,14 @@ export class Call {
   async run(): Promise<Reply> {
     const { nodes, credentials } = this.#cluster;
     if (!credentials.areLoaded) await this.#loadCredentials();
+    if (this.spec.delayMs) await this.#delay();
     for (;;) {
+      if (this.#waitsForQuota) await this.#findLeader();
       this.#throwIfCancelled();
       const now = performance.now();
       if (now >= this.#deadline || !this.#mayContinue(now) || this.isReleased(now)) return this.#giveUp(now);
       credentials.poll(now);
-      const node = nodes.next(this.#tried, now);
+      const node = nodes.next(this.#tried, now, this.#waitsForQuota);
       if (!node) {
         await this.#pause(now);
         continue;
@@ -138,6 +148,28 @@ export class Call {
     this.interrupt();
   }
 
+  get #waitsForQuota(): boolean {
+    return Boolean(this.spec.waitMs) && this.spec.purpose !== "poll";
+  }
+
+  /** An outage does not end it: the nodes have said that the call must wait. */
+  async #delay(): Promise<void> {
+    while (performance.now() < this.#startedAt) {
+      this.#throwIfCancelled();
+      await this.#sleep(Math.min(this.#startedAt - performance.now(), DAY_MS));
+    }
+  }
+
+  /** It takes its time from the wait, so that the nodes keep all of theirs for the decision. */
+  async #findLeader(): Promise<void> {
+    this.#throwIfCancelled();
+    const now = performance.now();
+    const patienceMs = Math.min(this.#waitLeftMs(now), this.#timeoutMs / 4);
+    if (patienceMs === 0 || this.isReleased(now)) return;
+    const search = this.#cluster.leaderSearch.runIfDue(this.spec.domain ?? "default", now);
+    if (search) await this.#sleep(patienceMs, search);
+  }
+
   #throwIfCancelled(): void {
     const { mayHaveHappened } = this.#failures;
     if (this.#signal?.aborted) throw new AbortError(this.#signal.reason, mayHaveHappened);
@@ -147,6 +179,8 @@ export class Call {
   /** Whether another attempt is safe, and has a chance of a better answer. */
   #mayContinue(now: number): boolean {
     const { mayHaveHappened, wasDeclined, isClusterFull } = this.#failures;
+    const mayBeForgotten = this.#waitsForQuota && this.spec.purpose === "check" && now > this.#startedAt + ID_KEPT_MS;
+    if (mayHaveHappened && mayBeForgotten) return false;
     if (this.spec.isRepeatable) return !(isClusterFull && this.spec.failsOpen);
     if (mayHaveHappened || isClusterFull) return false;
     return !wasDeclined || this.#cluster.nodes.all.some((node) => node.isHealthy(now));
@@ -199,7 +233,8 @@ export class Call {
   /** Only a node knows whether the policies fail open, so it must answer before the attempt gives up. */
   #answerBy(now: number): number | undefined {
     if (this.spec.purpose !== "check" || !this.#hasFairTime()) return undefined;
-    const attemptMs = this.#attemptMs(now);
+    // The node adds the wait itself.
+    const attemptMs = this.#attemptMs(now) - this.#waitLeftMs(now);
     const answerMs = attemptMs - Math.min(RETURN_TRIP_MAX_MS, attemptMs / 10);
     return answerMs < NODE_TIMEOUT_MS ? now + answerMs : undefined;
   }
@@ -212,7 +247,7 @@ export class Call {
     }
     const message = typeof spec.message === "function" ? spec.message(this.#waitLeftMs(now)) : spec.message;
     // A combined request is answered as late as its most patient check allows, which may be why this one timed out.
-    const isCombined = spec.purpose === "check" && this.#cluster.combine && !this.#hasTimedOut;
+    const isCombined = spec.purpose === "check" && this.#cluster.combine && !this.#hasTimedOut && !spec.waitMs;
     const sender = isCombined ? node.combiner : node;
     this.#sentAt = undefined;
     const body = () => {

@@ -4,6 +4,7 @@ import { Call, type CallSpec, type Cluster, FAIR_TIME_MS } from "./call.js";
 import { Credentials } from "./credentials.js";
 import { DAY_MS, invalid, whole } from "./encoding.js";
 import { Flood } from "./flood.js";
+import { LeaderSearch } from "./leader.js";
 import type { Reply } from "./messages.js";
 import { Nodes } from "./nodes.js";
 import type { CallOptions, ClientOptions } from "./options.js";
@@ -29,7 +30,15 @@ export class Caller {
     const onHandshakeError = () => void credentials.reload();
     const nodes = new Nodes(parseUrls(urls), { credentials, connectMs, onHandshakeError }, preferLeader);
     const outage = new Outage({ nodes, credentials, warnings, timeoutMs, onKnown: (now) => this.#release(now) });
-    this.#cluster = { nodes, outage, flood: new Flood(), credentials, timeoutMs, combine };
+    this.#cluster = {
+      nodes,
+      leaderSearch: new LeaderSearch(nodes),
+      outage,
+      flood: new Flood(),
+      credentials,
+      timeoutMs,
+      combine,
+    };
   }
 
   /** Returns the first reply that is not a failure, or rejects with an `UnavailableError` or an `AbortError`. */

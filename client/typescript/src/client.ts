@@ -14,11 +14,20 @@ import { type CallSpec, CrowdedOutError, TooHastyError } from "./call.js";
 import { Caller } from "./caller.js";
 import { detached } from "./context.js";
 import { type Decision, DeniedError, plainDecision, readDecision, readReport } from "./decision.js";
-import { checkBody, choice, duration, invalid, known, optionalFunction, reservationTerms } from "./encoding.js";
+import {
+  checkBody,
+  choice,
+  duration,
+  invalid,
+  known,
+  optionalFunction,
+  reservationTerms,
+  waitMsOf,
+} from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
 import { RemoteHold } from "./hold.js";
 import type { Operation } from "./hook.js";
-import type { Limiter } from "./limiter.js";
+import type { Limiter, Resetter } from "./limiter.js";
 import { CHECK_PATH, type Message, post, type Reply } from "./messages.js";
 import { Observer } from "./observer.js";
 import type {
@@ -32,6 +41,8 @@ import type {
   ReserveOptions,
 } from "./options.js";
 import { Reservation, zeros } from "./reservation.js";
+import { type Reset, type ResetOptions, resetPolicy } from "./reset.js";
+import { callInRounds, waitingMessage } from "./wait.js";
 import { Warnings, warningsByClient } from "./warnings.js";
 
 const OPTIONS: (keyof ClientOptions)[] = [
@@ -48,7 +59,7 @@ const OPTIONS: (keyof ClientOptions)[] = [
 ];
 
 /** A client of one cluster. Create one and share it. While it is idle, it does not keep the process alive. */
-export class Client implements Limiter {
+export class Client implements Limiter, Resetter {
   readonly #caller: Caller;
   readonly #onUnavailable: OnUnavailable;
   readonly #warnings: Warnings;
@@ -83,6 +94,11 @@ export class Client implements Limiter {
   /** Charges what was already spent, once and even beyond the limits. It ignores `onUnavailable`, and rejects. */
   report(descriptors: Descriptors, options: ReportOptions = {}): Promise<Decision> {
     return this.#observe("report", options, () => this.#report(descriptors, options));
+  }
+
+  /** Deletes the hits and blocks that one policy has for a client. It ignores `onUnavailable`, and rejects. */
+  reset(descriptors: Descriptors, options: ResetOptions): Promise<Reset> {
+    return resetPolicy(this.#caller, descriptors, options);
   }
 
   /** Reads one client's account. `policy` is `namespace/name`, and `client` has all its `countBy` keys. */
@@ -135,17 +151,20 @@ export class Client implements Limiter {
   async #check(descriptors: Descriptors, options: CheckOptions): Promise<Decision> {
     const body = checkBody("check", descriptors, options);
     const onUnavailable = choice(options.onUnavailable ?? this.#onUnavailable);
-    if (options.exactlyOnce) body.id ||= randomUUID();
+    const waitMs = waitMsOf(options);
+    if (options.exactlyOnce || waitMs > 0) body.id ||= randomUUID();
     const onlyReads = body.hits === 0 && !Object.values(body.costs ?? {}).some((cost) => cost > 0);
     const spec: CallSpec = {
       purpose: "check",
-      message: post(CHECK_PATH, body),
+      message: waitMs > 0 ? waitingMessage(CHECK_PATH, body) : post(CHECK_PATH, body),
+      waitMs,
       isRepeatable: Boolean(body.id) || onlyReads,
       domain: body.domain,
       failsOpen: onUnavailable === "allow",
     };
     try {
-      return readDecision(await this.#caller.call(spec, options), body.hits);
+      const reply = waitMs > 0 ? callInRounds(this.#caller, spec, options) : this.#caller.call(spec, options);
+      return readDecision(await reply, body.hits);
     } catch (error) {
       return decideWithoutNodes(error, onUnavailable, body.hits);
     }
@@ -157,13 +176,11 @@ export class Client implements Limiter {
     const { ttlMs, waitMs, slots } = reservationTerms(options);
     const units = Object.keys(body.costs ?? {});
     const fields = { ...body, id: body.id || randomUUID(), ttl: duration(ttlMs), slots };
-    const message = (leftMs: number) =>
-      post("/v1/holds", { ...fields, wait: duration(leftMs) }, leftMs > 0 ? "waiting" : "ordinary");
-    // This also throws if the body is too long, which must not depend on whether an outage is known.
-    const withoutWait = message(0);
+    const waiting = waitMs > 0 ? waitingMessage("/v1/holds", fields) : undefined;
+    const immediate = waiting?.(0) ?? post("/v1/holds", { ...fields, wait: duration(0) });
     const spec: CallSpec = {
       purpose: "reserve",
-      message: waitMs > 0 ? message : withoutWait,
+      message: waiting ?? immediate,
       isRepeatable: true,
       waitMs,
       domain: body.domain,
@@ -172,17 +189,17 @@ export class Client implements Limiter {
     let decision: Decision;
     let hold: RemoteHold | undefined;
     try {
-      const reply = await this.#caller.call(spec, options);
+      const reply = await callInRounds(this.#caller, spec, options);
       decision = readDecision(reply, body.hits);
       if (decision.admitted && !decision.unavailable) hold = this.#holdIn(reply, ttlMs);
     } catch (error) {
       const mayBeCharged = (error instanceof UnavailableError || error instanceof AbortError) && error.mayHaveHappened;
       // A caller with its own id may repeat the call itself.
-      if (mayBeCharged && !options.id) void detached(() => this.#refund(withoutWait, ttlMs, units));
+      if (mayBeCharged && !options.id) void detached(() => this.#refund(immediate, ttlMs, units));
       decision = decideWithoutNodes(error, onUnavailable, body.hits);
     }
     if (!decision.admitted) throw new DeniedError(decision);
-    const reservation = new Reservation(decision, hold, units, this.#warnings);
+    const reservation = new Reservation(decision, hold, units, this.#warnings, waitMs > 0 || body.hits === 1);
     hold?.renewFor(reservation);
     return reservation;
   }

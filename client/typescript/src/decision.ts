@@ -16,6 +16,12 @@ export interface Decision {
   deniedBy?: string | undefined;
   /** The time until a denied request would be admitted. Undefined if it never would be. */
   retryAfterSeconds?: number | undefined;
+  /** The same in milliseconds, while `retryAfterSeconds` is rounded up like its header. */
+  retryAfterMs?: number | undefined;
+  /** How long the client stays blocked by limits with `blockFor`. Undefined if it is not blocked. */
+  blockedSeconds?: number | undefined;
+  /** True if no policy matches, so that nothing limits the request. Nodes before 0.6 do not say. */
+  unmatched?: boolean | undefined;
   /** `ratelimit-policy`, `ratelimit` and `retry-after`, to pass on to your own clients. */
   headers: Record<string, string>;
   /** The units in `costs` that no matching limit has. They were not charged. */
@@ -48,6 +54,8 @@ type ReportBody = Pick<Decision, "recorded" | "reason" | "repeated" | "late">;
 type LimitBody = Omit<Limit, "resetAt"> & { resetAt?: string };
 interface DecisionBody extends Partial<Pick<Decision, "admitted" | "granted" | "unusedCosts" | "unavailable">> {
   limits: LimitBody[];
+  retryAfterMs?: number;
+  unmatched?: boolean;
   deniedBy?: { policy: string; name: string };
 }
 
@@ -60,7 +68,7 @@ export function readDecision(reply: Reply, hits: number, statuses = [200, 429]):
   }
   const body = reply.body as unknown as DecisionBody;
   const limits = read(reply, () => body.limits.map(toLimit), statuses);
-  return {
+  const decision: Decision = {
     admitted: body.admitted === true,
     granted: body.granted ?? (body.admitted ? Math.max(hits, 0) : 0),
     limits,
@@ -71,6 +79,13 @@ export function readDecision(reply: Reply, hits: number, statuses = [200, 429]):
     unusedCosts: body.unusedCosts ?? [],
     unavailable: body.unavailable === true,
   };
+  if (decision.retryAfterSeconds !== undefined)
+    decision.retryAfterMs = body.retryAfterMs ?? decision.retryAfterSeconds * 1000;
+  if (body.unmatched === true) decision.unmatched = true;
+  for (const { blockedSeconds } of limits) {
+    if (blockedSeconds) decision.blockedSeconds = Math.max(decision.blockedSeconds ?? 0, blockedSeconds);
+  }
+  return decision;
 }
 
 /** @internal */

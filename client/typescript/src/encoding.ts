@@ -10,7 +10,7 @@ const CHARGE_OPTIONS = ["domain", "hits", "costs", "id", ...CALL_OPTIONS];
 const DECISION_OPTIONS = [...CHARGE_OPTIONS, "partial", "limit", "onUnavailable"];
 const OPTIONS = {
   report: [...CHARGE_OPTIONS, "time"],
-  check: [...DECISION_OPTIONS, "exactlyOnce"],
+  check: [...DECISION_OPTIONS, "exactlyOnce", "waitMs"],
   reserve: [...DECISION_OPTIONS, "ttlMs", "slots", "waitMs"],
 };
 
@@ -74,10 +74,14 @@ export function descriptorEntries(descriptor: Descriptor): { key: string; value:
   return entries("descriptor", keys).map(([key, value]) => ({ key, value: text(key, value) }));
 }
 
+export function waitMsOf({ waitMs }: CheckOptions): number {
+  return whole("waitMs", waitMs ?? 0);
+}
+
 export function reservationTerms(options: ReserveOptions): { ttlMs: number; waitMs: number; slots: number } {
   return {
     ttlMs: whole("ttlMs", options.ttlMs ?? 60_000, 1000, DAY_MS),
-    waitMs: whole("waitMs", options.waitMs ?? 0, 0, 60_000),
+    waitMs: waitMsOf(options),
     slots: whole("slots", options.slots ?? 1),
   };
 }

@@ -1,10 +1,11 @@
 import { type Decision, DeniedError, plainDecision } from "./decision.js";
-import { checkBody, reservationTerms } from "./encoding.js";
+import { checkBody, reservationTerms, waitMsOf } from "./encoding.js";
 import { AbortError } from "./errors.js";
 import type { Operation } from "./hook.js";
-import type { Limiter } from "./limiter.js";
+import type { Limiter, Resetter } from "./limiter.js";
 import type { Awaitable, CheckOptions, Descriptors, ReportOptions, ReserveOptions, Usage } from "./options.js";
 import { Reservation, type Settled, type Settlement } from "./reservation.js";
+import { type Reset, type ResetOptions, resetBody } from "./reset.js";
 import { defaultWarnings } from "./warnings.js";
 
 /** So that a load test does not run out of memory. */
@@ -18,6 +19,8 @@ export interface FakeCall {
   costs: Record<string, number>;
   /** Only for a report that has one. */
   time?: Date;
+  /** Only for a call that has one. A fake answers immediately. */
+  waitMs?: number;
   /** What a reservation cost in the end. Absent until it is settled. */
   settled?: { hits: number; costs: Record<string, number> };
 }
@@ -26,9 +29,11 @@ export interface FakeCall {
 export type FakeDecider = (call: FakeCall) => Awaitable<boolean | Partial<Decision>>;
 
 /** A `Limiter` for your tests, which needs no cluster. It validates arguments as `Client` does, but has no limits. */
-export class FakeLimiter implements Limiter {
+export class FakeLimiter implements Limiter, Resetter {
   /** The last 10,000 calls, the oldest first. */
   readonly calls: FakeCall[] = [];
+  /** The last 10,000 resets, the oldest first. They do not reach `decide`. */
+  readonly resets: { policy: string; domain: string; descriptors: Record<string, string>[] }[] = [];
   /** A test can replace it at any time. */
   decide: FakeDecider;
 
@@ -55,11 +60,19 @@ export class FakeLimiter implements Limiter {
     return { recorded: true, repeated: false, late: false, ...decision, admitted: true };
   }
 
+  async reset(descriptors: Descriptors, options: ResetOptions): Promise<Reset> {
+    const body = resetBody(descriptors, options);
+    if (options.signal?.aborted) throw new AbortError(options.signal.reason, false);
+    if (this.resets.push({ ...body, descriptors: body.descriptors.map(toObject) }) > CALLS_MAX) this.resets.shift();
+    return { reset: [], skipped: [] };
+  }
+
   #record(operation: Operation, descriptors: Descriptors, options: CheckOptions): FakeCall {
     const { domain, hits, costs = {}, time, descriptors: lists } = checkBody(operation, descriptors, options);
     if (options.signal?.aborted) throw new AbortError(options.signal.reason, false);
-    const objects = lists.map((list) => Object.fromEntries(list.map(({ key, value }) => [key, value])));
-    const call = { operation, domain, descriptors: objects, hits, costs, ...(time && { time: new Date(time) }) };
+    const call: FakeCall = { operation, domain, descriptors: lists.map(toObject), hits, costs };
+    if (time) call.time = new Date(time);
+    if (options.waitMs !== undefined) call.waitMs = waitMsOf(options);
     if (this.calls.push(call) > CALLS_MAX) this.calls.shift();
     return call;
   }
@@ -70,6 +83,10 @@ export class FakeLimiter implements Limiter {
     const headers = fields.retryAfterSeconds === undefined ? {} : { "retry-after": String(fields.retryAfterSeconds) };
     return { ...plainDecision(fields.admitted ?? true, call.hits), headers, ...fields };
   }
+}
+
+function toObject(entries: { key: string; value: string }[]): Record<string, string> {
+  return Object.fromEntries(entries.map(({ key, value }) => [key, value]));
 }
 
 function settle(call: FakeCall, usage: Usage): Settlement {

@@ -14,14 +14,15 @@ const RESOLVE_AFTER_FAILURE_MS = 1000;
 const ADDRESSES_MAX = 256;
 
 export class Nodes {
-  /** Never empty. A name is one node until it is resolved, so no call waits for that. */
+  /** Never empty. A name is one node until it is resolved, so only calls with a wait await that. */
   all: readonly Node[];
   readonly #settings: PoolSettings;
   readonly #prefersLeader: boolean;
-  /** Is asked first, until it fails, is overdue, or says that it is a follower. */
+  /** Is asked first by the calls that prefer it, until it fails, is overdue, or says that it is a follower. */
   #leader: Node | undefined;
   /** The URLs with a name that is not being resolved at the moment. */
   readonly #resolvable: Set<URL>;
+  #firstResolution: Promise<unknown> | undefined;
   #resolvedAt = -Infinity;
   /** Clients that start together should not all begin with the first node. */
   #turn = Math.floor(Math.random() * ADDRESSES_MAX);
@@ -33,11 +34,22 @@ export class Nodes {
     this.all = urls.map((url) => new Node(url, hostOf(url), settings));
   }
 
+  get leader(): Node | undefined {
+    return this.#leader;
+  }
+
+  /** Lets a new client learn that a name stands for several nodes. */
+  async firstResolved(now: number): Promise<void> {
+    this.#resolveIfOlder(RESOLVE_EVERY_MS, now);
+    await this.#firstResolution;
+  }
+
   /** Returns the best node that is not in `tried`, if there is one, and checks the overdue nodes that it skips. */
-  next(tried: readonly Node[], now: number): Node | undefined {
+  next(tried: readonly Node[], now: number, needsLeader = false): Node | undefined {
     this.#resolveIfOlder(RESOLVE_EVERY_MS, now);
     if (this.#leader?.isOverdue(now)) this.#leader = undefined;
-    const chosen = this.#leader && !tried.includes(this.#leader) ? this.#leader : this.#choose(tried, now);
+    const leader = this.#prefersLeader || needsLeader ? this.#leader : undefined;
+    const chosen = leader && !tried.includes(leader) ? leader : this.#choose(tried, now);
     if (!chosen) return undefined;
     for (const node of this.all) {
       if (node !== chosen && node.isOverdue(now)) node.checkHealth(now);
@@ -48,7 +60,7 @@ export class Nodes {
   /** Records the header `Quorate-Role` of an answer. */
   answered(node: Node, role: unknown): void {
     // A late answer can come from an address that the name has lost.
-    if (role === "leader" && this.#prefersLeader && this.all.includes(node)) this.#leader = node;
+    if (role === "leader" && this.all.includes(node)) this.#leader = node;
     if (role === "follower" && this.#leader === node) this.#leader = undefined;
   }
 
@@ -80,7 +92,8 @@ export class Nodes {
   #resolveIfOlder(ageMs: number, now: number): void {
     if (now - this.#resolvedAt < ageMs) return;
     this.#resolvedAt = now;
-    for (const url of this.#resolvable) void detached(() => this.#resolve(url));
+    const lookups = [...this.#resolvable].map((url) => detached(() => this.#resolve(url)));
+    this.#firstResolution ??= Promise.all(lookups);
   }
 
   /** Updates the nodes of a URL. If its name does not resolve they stay, because they may still work. */

@@ -1,5 +1,6 @@
 // Shows the service how its calls have ended: through its hook, and through warnings.
 
+import { inspect } from "node:util";
 import type { Decision } from "./decision.js";
 import type { CallResult, Operation } from "./hook.js";
 import type { Warnings } from "./warnings.js";
@@ -21,6 +22,12 @@ export class Observer {
     if (decision.recorded === false && decision.reason !== "exempt") {
       const problem = "a report was not recorded, so it is not billed; check its domain, keys and units";
       this.#warnings.warn(problem, `${decision.reason} (domain ${domain})`, domain);
+    }
+    // A report has the warning above.
+    if (decision.unmatched && operation !== "report") {
+      const problem =
+        "no policy matches a request, so nothing limits it; check its domain and keys with `ratelimiter explain`";
+      this.#warnings.warnOnce(problem, `domain ${inspect(domain, { breakLength: Infinity })}`);
     }
     for (const unit of decision.unusedCosts) {
       const problem = "costs were not charged, because no matching limit has their unit";

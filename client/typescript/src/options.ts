@@ -90,6 +90,11 @@ export interface DecisionOptions extends ReportOptions {
 export interface CheckOptions extends DecisionOptions {
   /** Gives the check a random `id`, so that it is repeated after a lost answer. */
   exactlyOnce?: boolean | undefined;
+  /**
+   * How long to wait for a turn instead of being denied, in addition to `timeoutMs`. The check is denied early if the
+   * wait cannot be long enough, starts no block, and is charged exactly once. Default: 0.
+   */
+  waitMs?: number | undefined;
 }
 
 export interface ReserveOptions extends DecisionOptions {
@@ -97,6 +102,6 @@ export interface ReserveOptions extends DecisionOptions {
   ttlMs?: number | undefined;
   /** How many slots it takes of each `Concurrency` limit. Default: 1. */
   slots?: number | undefined;
-  /** How long to wait for quota, in addition to `timeoutMs`: at most a minute. Default: 0. */
+  /** How long to wait for quota, in addition to `timeoutMs`. Default: 0. */
   waitMs?: number | undefined;
 }

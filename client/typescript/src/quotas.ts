@@ -16,6 +16,8 @@ export interface Limit {
   skipped?: boolean;
   /** The name of the balance in its policy that pays when nothing is left. A request can take what both have left. */
   overflowTo?: string;
+  /** How long its `blockFor` still blocks the client, rounded up. */
+  blockedSeconds?: number;
 }
 
 /**

@@ -36,16 +36,25 @@ export class Reservation implements AsyncDisposable {
   readonly #hold: Hold | undefined;
   readonly #reservedUnits: readonly string[];
   readonly #warnings: Warnings;
+  /** It waits or takes a single hit, so its holder may expect it to stay charged. */
+  readonly #resemblesCheck: boolean;
   #hits: number | undefined;
   readonly #costs = new Map<string, number>();
   #state: "open" | "settling" | "settled" = "open";
 
   /** @internal */
-  constructor(decision: Decision, hold: Hold | undefined, reservedUnits: readonly string[], warnings: Warnings) {
+  constructor(
+    decision: Decision,
+    hold: Hold | undefined,
+    reservedUnits: readonly string[],
+    warnings: Warnings,
+    resemblesCheck = false,
+  ) {
     this.decision = decision;
     this.#hold = hold;
     this.#reservedUnits = reservedUnits;
     this.#warnings = warnings;
+    this.#resemblesCheck = resemblesCheck;
   }
 
   /** Counts used hits, or a cost in `unit`, in addition to those before. They may exceed what was reserved. */
@@ -96,11 +105,21 @@ export class Reservation implements AsyncDisposable {
 
   #usage(): Usage {
     const hasCounted = this.#hits !== undefined || this.#costs.size > 0;
+    if (!hasCounted && this.#resemblesCheck && this.#reservedUnits.length === 0) this.#warnOfRefundedTurn();
     if (!hasCounted) return this.#reservedUnits.length > 0 ? { costs: zeros(this.#reservedUnits) } : { hits: 0 };
     for (const unit of this.#reservedUnits.filter((each) => !this.#costs.has(each))) {
       this.#warnings.warn("reserved costs stay charged; count each unit, even if it is 0", unit, unit);
     }
     return { hits: this.#hits, costs: this.#costs.size > 0 ? Object.fromEntries(this.#costs) : undefined };
+  }
+
+  /** A reservation that only takes slots has nothing to count. */
+  #warnOfRefundedTurn(): void {
+    const { limits, headers } = this.decision;
+    const limitsOnSlots = headers["ratelimit-policy"]?.match(/qu="concurrent-requests"/g)?.length ?? 0;
+    if (limits.filter(({ unit }) => unit === undefined).length <= limitsOnSlots) return;
+    const problem = "a reservation counted nothing, so its hits were refunded and limit no rate";
+    this.#warnings.warnOnce(problem, "to wait for a turn, use check() with waitMs, or else call add(), even with 0");
   }
 
   #warnOfUnusedCosts({ unusedCosts }: Settlement): void {

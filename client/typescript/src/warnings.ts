@@ -11,6 +11,8 @@ export class Warnings {
   readonly #logger: Logger;
   /** When each problem was last logged, by subject. */
   readonly #loggedAt = new Map<string, Map<string, number>>();
+  /** The details with which `warnOnce` has logged each problem. */
+  readonly #loggedOnce = new Map<string, Set<string>>();
 
   constructor(logger: Logger = PROCESS_WARNINGS) {
     this.#logger = logger;
@@ -22,6 +24,18 @@ export class Warnings {
    */
   warn(problem: string, detail: unknown, subject = ""): void {
     if (this.#isDue(problem, subject)) this.log("warn", `${problem}: ${String(detail)}`);
+  }
+
+  /** Logs once for each `detail`. Those beyond `SUBJECTS_MAX` share one warning a minute. */
+  warnOnce(problem: string, detail: string): void {
+    const details = this.#loggedOnce.get(problem) ?? new Set<string>();
+    if (details.has(detail)) return;
+    if (details.size >= SUBJECTS_MAX) {
+      this.warn(problem, detail);
+    } else {
+      this.#loggedOnce.set(problem, details.add(detail));
+      this.log("warn", `${problem}: ${detail}`);
+    }
   }
 
   /** Logs without throttling, for what cannot happen often. */

@@ -76,7 +76,7 @@ test("unknown options are refused everywhere", async () => {
       await assert.rejects(async () => use(options), InvalidArgumentError, name);
     }
   }
-  await assert.rejects(client.check("a", { waitMs: 1 }), InvalidArgumentError);
+  await assert.rejects(client.check("a", { wait: 1 }), InvalidArgumentError);
   await assert.rejects(client.report("a", { partial: true }), InvalidArgumentError);
   reservation.add(1); // A refused settlement has not ended it.
 });

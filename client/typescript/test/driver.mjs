@@ -88,6 +88,7 @@ const operations = {
       controllers.delete(n);
     }
   },
+  reset: ({ client, descriptors, ...options }) => clients.get(client).reset(descriptors, options),
   cancel({ call }) {
     controllers.get(call)?.abort();
     return {};

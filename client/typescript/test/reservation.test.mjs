@@ -92,7 +92,7 @@ test("adjustment grants or sets what is used, once", async () => {
 test("renewal survives a failure, and a failed disposal only warns", async (t) => {
   const warnings = t.mock.method(process, "emitWarning", () => {});
   const fake = await fakeNode(t);
-  const reserving = new Client(fake.url, OPTIONS).reserve("a", { ttlMs: 90_500 });
+  const reserving = new Client(fake.url, OPTIONS).reserve("a", { hits: 5, ttlMs: 90_500 });
   (await fake.next()).respond(200, hold(0.1));
   const reservation = await reserving;
   for (const [status, expiresInSeconds] of [[503], [200, 0.1], [200, 3600]]) {

@@ -1,0 +1,43 @@
+// Splits a wait for quota into rounds, because a node waits for at most a minute.
+
+import type { CallSpec } from "./call.js";
+import type { Caller } from "./caller.js";
+import { readDecision } from "./decision.js";
+import { duration } from "./encoding.js";
+import { type Message, post, type Reply } from "./messages.js";
+import type { CallOptions } from "./options.js";
+
+/** What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait. */
+const WAIT_MIN_MS = 1;
+const ROUND_MAX_MS = 60_000;
+/** Keeps a denial that comes immediately from causing a busy loop. */
+const ROUND_MIN_MS = 1000;
+/** How long before its quota returns a call joins the queue of a node. */
+const QUEUE_EARLY_MS = 30_000;
+
+/** Returns the message for each wait that is left. */
+export function waitingMessage(path: string, body: object): (leftMs: number) => Message {
+  const message = (leftMs: number) => {
+    const waitMs = Math.min(Math.max(leftMs, WAIT_MIN_MS), ROUND_MAX_MS);
+    return post(path, { ...body, wait: duration(waitMs) }, leftMs > 0 ? "waiting" : "ordinary");
+  };
+  // This throws if the body is too long, which must not depend on whether an outage is known.
+  message(0);
+  return message;
+}
+
+/** Like `Caller.call`, for any `waitMs`. */
+export async function callInRounds(caller: Caller, spec: CallSpec, options: CallOptions): Promise<Reply> {
+  let leftMs = spec.waitMs ?? 0;
+  let delayMs = 0;
+  for (;;) {
+    const startsAt = performance.now() + delayMs;
+    const reply = await caller.call({ ...spec, waitMs: Math.min(leftMs, ROUND_MAX_MS), delayMs }, options);
+    if (reply.status !== 429 || leftMs <= ROUND_MAX_MS) return reply;
+    const { retryAfterMs } = readDecision(reply, 0);
+    const elapsedMs = performance.now() - startsAt;
+    if (retryAfterMs === undefined || retryAfterMs > leftMs - elapsedMs) return reply;
+    delayMs = Math.max(retryAfterMs - QUEUE_EARLY_MS, ROUND_MIN_MS - elapsedMs, 0);
+    leftMs = Math.max(leftMs - elapsedMs - delayMs, WAIT_MIN_MS);
+  }
+}
