@@ -13,7 +13,7 @@ if [ -z "${RATELIMITER_BIN:-}" ]; then
   export RATELIMITER_BIN=$target/debug/ratelimiter
 fi
 if [[ ${CHECK_DURATIONS:-} ]]; then
-  selection=(--capture=no load_under_faults.py)
+  selection=(--capture=no load_under_faults.py test_workers.py)
 else
   previous=$(tests/previous-release.sh)
   export NODE_RELEASES=${PREVIOUS:-current ${previous##*/}}

@@ -63,6 +63,6 @@ def comparable(value: Any, name: str = "") -> Any:
         return {name: comparable(each, name) for name, each in value.items()}
     if isinstance(value, list):
         return [comparable(each) for each in value]
-    if name in ("resetSeconds", "retryAfter", "retry-after") and not is_absent(value):
+    if name in ("resetSeconds", "retryAfter", "retryAfterMs", "blockedSeconds", "retry-after") and not is_absent(value):
         return "…"
     return re.sub(r"key-[0-9a-f]+|(?<=;t=)\d+|(?<=127\.0\.0\.1:)\d+", "…", value) if isinstance(value, str) else value

@@ -176,7 +176,7 @@ MEASUREMENTS: dict[tuple[Fault, str], Measurement | None] = {}
 def run(fault: Fault, library: str, request: pytest.FixtureRequest, tmp_path: Path) -> Measurement:
     """The first test of a fault and group measures for all of their selected tests."""
     if (fault, library) not in MEASUREMENTS:
-        selected = {item.callspec.params["library"] for item in request.session.items}
+        selected = {item.callspec.params["library"] for item in request.session.items if item.module is request.module}
         libraries = sorted(selected & next(group for group in GROUPS if library in group))
         MEASUREMENTS.update({(fault, each): None for each in libraries})
         with Cluster(tmp_path, policy_file()) as cluster:

@@ -193,6 +193,9 @@ def refusal(code: str, request: Json) -> Message:
     """Returns the response of a node that has changed nothing."""
     status = b"422 Unprocessable Entity" if code == "report_too_old" else b"503 Service Unavailable"
     body = {"error": "the relay has refused it", "code": code}
+    if code == "denial":
+        status = b"429 Too Many Requests\r\nretry-after: 1"
+        body = {"admitted": False, "limits": [], "retryAfterMs": 10}
     if "requests" in request:
         status, body = b"200 OK", {"responses": [{"status": 503, "body": body} for _ in request["requests"]]}
     encoded = json.dumps(body).encode()

@@ -21,6 +21,7 @@ DEFAULTS = {
     "check": CHARGE,
     "report": {**CHARGE, "hits": 0},
     "reserve": {**CHARGE, "ttlMs": 60_000},
+    "reset": {"domain": CHARGE["domain"], "descriptors": CHARGE["descriptors"]},
     "settle": {},
     "account": {},
     "adjust": {},
@@ -159,8 +160,11 @@ class Run:
             await asyncio.sleep(POLL_SECONDS)
 
     async def _step_crowd(self, step: Json) -> None:
-        call = self._call(step["crowd"])
-        results = self._driver.start([dict(call) for _ in range(step["size"])])
+        calls = []
+        for index in range(step["size"]):
+            self._variables["index"] = index
+            calls.append(self._call(step["crowd"]))
+        results = self._driver.start(calls)
         self._started[step["as"]] = asyncio.ensure_future(tally(results))
 
     async def _step_relay(self, step: Json) -> None:

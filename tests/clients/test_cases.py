@@ -12,7 +12,7 @@ ERRORS: dict[Trial, Exception | None] = {}
 @pytest.mark.parametrize("trial", load_trials(), ids=str)
 def test(trial: Trial, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> None:
     if trial not in ERRORS:
-        selected = [item.callspec.params["trial"] for item in request.session.items]
+        selected = [item.callspec.params["trial"] for item in request.session.items if item.module is request.module]
         trials = [each for each in selected if each.topic is trial.topic]
         ERRORS.update(dict.fromkeys(trials, RuntimeError("the topic did not run; read the error of its first test")))
         directory = tmp_path_factory.mktemp(trial.topic["name"])

@@ -36,6 +36,7 @@ def summarize(exchanges: list[Exchange]) -> Json:
     bodies = [body for exchange in own for body in exchange.bodies]
     resends = sum(exchange.resends for exchange in own)
     stays = ((one.role == "leader") == (one.node == next.node) for one, next in itertools.pairwise(own))
+    waits = [wait_ms(body.get("wait", "")) for body in bodies]
     return {
         "requests": len(own),
         "at": {**dict.fromkeys([*NAMES, "spare"], 0), **Counter(exchange.node for exchange in own)},
@@ -47,6 +48,9 @@ def summarize(exchanges: list[Exchange]) -> Json:
         "timeoutMs": milliseconds(own[0].timeout) if own else None,
         "answeredByLeader": sum(exchange.role == "leader" for exchange in own),
         "followsLeader": all(stays) and any(exchange.role == "leader" for exchange in own),
+        "skipsLeader": skips_leader(exchanges),
+        "shortestWaitMs": min(waits, default=None),
+        "longestWaitMs": max(waits, default=None),
         "probes": len(probes),
         "answeredProbes": sum(exchange.is_answered for exchange in probes),
         "probedNodes": len({exchange.node for exchange in probes}),
@@ -55,6 +59,19 @@ def summarize(exchanges: list[Exchange]) -> Json:
         "healthChecks": sum(exchange.is_health_check for exchange in exchanges),
         "route": [f"{exchange.node} said {exchange.role}" for exchange in own[:20]],
     }
+
+
+def skips_leader(exchanges: list[Exchange]) -> bool:
+    """Whether a call went to a node that no probe has found to lead. An election on a busy machine excuses it."""
+    roles = {(exchange.node, exchange.role) for exchange in exchanges if exchange.is_answered}
+    leaders = {exchange.node for exchange in exchanges if exchange.probe and exchange.role == "leader"}
+    is_stable = len(roles) == len(dict(roles)) and len(leaders) == 1
+    return is_stable and any(exchange.bodies and exchange.node not in leaders for exchange in exchanges)
+
+
+def wait_ms(duration: str) -> int:
+    units = {"h": 3_600_000, "m": 60_000, "s": 1000, "ms": 1}
+    return sum(int(number) * units[unit] for number, unit in re.findall(r"(\d+)(ms|h|m|s)", duration))
 
 
 def milliseconds(timeout: str | None) -> int | str | None:

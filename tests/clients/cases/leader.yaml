@@ -25,3 +25,12 @@ cases:
   - relay: {lose: 1}
   - {check: {exactlyOnce: true}, expect: {admitted: true, remaining: 9}}
   - sent: {calls: 5, followsLeader: true}
+
+- name: a check waits for its turn at the leader, alone
+  client: {nodes: [follower-1, follower-2, leader], preferLeader: false}
+  steps:
+  - &turn {check: {waitMs: 50000}, expect: {admitted: true}}
+  - {reserve: {waitMs: 50000}, expect: {remaining: 8}}
+  - sent: {ids: 2, skipsLeader: false, probes: 1..100}
+  - together: [*turn, *turn, *turn, *turn]
+  - sent: {ids: 4, combined: 0}
