@@ -6,7 +6,8 @@
 use serde_json::Value;
 
 use crate::check::{self, Finding};
-use crate::kubectl::{Kubectl, name};
+use crate::hashed::HashedArgs;
+use crate::kubectl::{Kubectl, NodeCommand, name};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ExplainArgs {
@@ -30,6 +31,11 @@ pub struct ExplainArgs {
     /// What the request takes from limits with this unit, as in tokens=4000. Repeat it for further units
     #[arg(long, value_name = "UNIT=AMOUNT")]
     cost: Vec<String>,
+    #[command(flatten)]
+    secrets: HashedArgs,
+    /// json is the answer of the HTTP API
+    #[arg(short = 'o', long = "output", default_value = "text", value_parser = ["text", "json"])]
+    format: String,
 }
 
 /// The route or binding that is explained.
@@ -63,13 +69,20 @@ impl Subject {
 pub fn run(kubectl: &Kubectl, args: &ExplainArgs) -> Result<(), String> {
     let subject = Subject::of(args, || kubectl.namespace_of(&args.cluster))?;
     let arguments = arguments(args, subject.as_ref());
-    let answer = kubectl.in_node(&args.cluster, &arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    let command = NodeCommand { arguments, input: args.secrets.input(&args.client)?, since: "0.2" };
+    let answer = kubectl.run_in_node(&args.cluster, &command);
+    let is_unknown =
+        |flag: &&str| answer.as_ref().is_err_and(|it| it.contains(&format!("unexpected argument '{flag}")));
+    if let Some(flag) = ["--hashed", "--output"].into_iter().find(is_unknown) {
+        return Err(format!("{} runs a version without {flag}; it needs 0.6 or later", args.cluster));
+    }
     if let Ok(text) = &answer {
         print!("{text}");
     }
     let Some(subject) = subject else { return answer.map(drop) };
     // Also after an error: it may be the reason why the nodes do not have the binding.
     match kubectl.in_namespace(&subject.namespace).list_if_defined("quotabindings", "") {
+        Ok(bindings) if args.format == "json" => subject.problems(&bindings).iter().for_each(|it| eprintln!("{it}")),
         Ok(bindings) => subject.problems(&bindings).iter().for_each(|problem| println!("\n{problem}")),
         Err(error) => eprintln!("note: cannot check whether the gateway enforces this: {error}"),
     }
@@ -89,7 +102,9 @@ fn arguments(args: &ExplainArgs, subject: Option<&Subject>) -> Vec<String> {
         format!("--{}={namespace}/{name}", if *is_route { "route" } else { "binding" })
     }));
     arguments.extend(args.cost.iter().map(|cost| format!("--cost={cost}")));
-    arguments.extend(args.client.iter().cloned());
+    // Nodes before 0.6 do not know the flag.
+    arguments.extend((args.format == "json").then(|| "--output=json".to_owned()));
+    arguments.extend(args.secrets.arguments(&args.client));
     arguments
 }
 
@@ -112,9 +127,11 @@ mod tests {
     #[test]
     fn node_gets_a_client_a_route_or_a_binding_with_its_namespace() {
         for (line, expected) in [
-            ("alice --domain api --cost tokens=4", Some("explain --hits=1 --domain=api --cost=tokens=4 alice")),
-            ("--route shop/api org=acme", Some("explain --hits=1 --route=shop/api org=acme")),
-            ("--binding api --hits 2", Some("explain --hits=2 --binding=quorate/api")),
+            ("alice --domain api --cost tokens=4", Some("explain --hits=1 --domain=api --cost=tokens=4 -- alice")),
+            ("--route shop/api org=acme", Some("explain --hits=1 --route=shop/api -- org=acme")),
+            ("--binding api --hits 2", Some("explain --hits=2 --binding=quorate/api --")),
+            ("secret --hashed -o json", Some("explain --hits=1 --output=json --hashed -")),
+            ("key=secret path=/ --hashed=key", Some("explain --hits=1 --hashed=key -")),
             ("", None),
             ("--route api --binding api", None),
             ("--route api --domain api", None),

@@ -56,6 +56,14 @@ pub fn pods_of(cluster: &str) -> String {
     format!("{ANY_CLUSTER},{CLUSTER_LABEL}={cluster}")
 }
 
+/// A command of the limiter's program.
+pub struct NodeCommand {
+    pub arguments: Vec<String>,
+    pub input: Option<String>,
+    /// The first version that has it.
+    pub since: &'static str,
+}
+
 impl Kubectl {
     pub fn new(args: &KubectlArgs) -> Self {
         let flags = [
@@ -225,12 +233,30 @@ impl Kubectl {
     /// # Errors
     /// Why none of them answered.
     pub fn in_node(&self, cluster: &str, arguments: &[&str]) -> Result<String, String> {
+        let arguments = arguments.iter().map(|word| (*word).to_owned()).collect();
+        self.run_in_node(cluster, &NodeCommand { arguments, input: None, since: "0.2" })
+    }
+
+    /// The same for a command that has an input, or needs a later version.
+    ///
+    /// # Errors
+    /// Why none of the pods answered.
+    pub fn run_in_node(&self, cluster: &str, command: &NodeCommand) -> Result<String, String> {
+        let NodeCommand { arguments, input, since } = command;
+        let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
+        let container = format!("--container={CONTAINER}");
         let mut error = no_pods(cluster);
         for name in self.pods(cluster)? {
-            match self.in_pod(&name, arguments) {
+            let answer = if input.is_some() {
+                let exec = ["exec", &name, &container, "--stdin", "--", "/ratelimiter"];
+                self.output(&[&exec[..], &arguments].concat(), input.as_deref())
+            } else {
+                self.in_pod(&name, &arguments)
+            };
+            match answer {
                 Ok(text) => return Ok(text),
                 Err(why) if why.contains("unrecognized subcommand") => {
-                    return Err(format!("{cluster} runs a version without this command; it needs 0.2 or later"));
+                    return Err(format!("{cluster} runs a version without this command; it needs {since} or later"));
                 }
                 Err(why) if why.contains("container not found") || why.contains("does not have a host assigned") => {
                     error = format!("pod {name} is not running; see: kubectl quorate check");

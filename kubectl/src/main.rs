@@ -11,9 +11,11 @@ mod backup_file;
 mod check;
 mod complete;
 mod explain;
+mod hashed;
 mod kubectl;
 mod progress;
 mod report;
+mod reset;
 mod restore;
 mod retained;
 mod survivors;
@@ -58,6 +60,8 @@ enum Command {
     },
     /// Show what would be decided about a request of a client or to a route, and why
     Explain(explain::ExplainArgs),
+    /// Unblock a client, and delete its hits in one policy
+    Reset(reset::ResetArgs),
     /// Show what the clients of a policy have used, or export that as CSV or JSON
     Accounts(accounts::AccountsArgs),
     /// Grant or refund an amount to a client, set what it has used, or delete its account
@@ -176,6 +180,7 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
         }
         Command::Policies { cluster } => print!("{}", kubectl.in_node(cluster, &["top", "--once"])?),
         Command::Explain(args) => explain::run(kubectl, args)?,
+        Command::Reset(args) => reset::run(kubectl, args)?,
         Command::Accounts(args) => return accounts::accounts(kubectl, args),
         Command::Adjust(args) => return accounts::adjust(kubectl, args),
         Command::Events(args) => return accounts::events(kubectl, args),

@@ -42,8 +42,8 @@ pub struct ServerArgs {
     /// A node: `HOST[:PORT]`, `https://HOST[:PORT]` or `unix:PATH`; or several, separated by commas [default: the
     /// socket in DATA_DIR, or else 127.0.0.1]
     ///
-    /// Without a port, `apply`, `adjust`, `call`, `backup` and `restore` use the admin port 20101, and the other
-    /// commands use the data port 20001. So set the variable without a port, and each command picks its own.
+    /// Without a port, `apply`, `delete`, `reset`, `adjust`, `call`, `backup` and `restore` use the admin port 20101, and
+    /// the other commands use the data port 20001. So set the variable without a port, and each command picks its own.
     ///
     /// A request fails over to the next node if one does not respond or cannot decide.
     #[arg(long, value_name = "SERVER", env = VARIABLE, help_heading = HEADING)]

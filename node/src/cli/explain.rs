@@ -10,12 +10,14 @@ use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit};
 use quorate_limits::{Algorithm, PolicyName};
 
+use super::accounts::LineFormat;
 use super::accounts::hints::remembered_keys;
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
-use super::output::escaped;
+use super::hashed::HashedArgs;
+use super::output::{escaped, print_body};
 use super::status::DATA_PORT;
-use super::{Failure, client_entries, client_name, parse_name};
+use super::{Failure, client_name, parse_name};
 
 mod binding;
 
@@ -44,6 +46,11 @@ pub struct ExplainArgs {
     #[arg(long, value_name = "UNIT=AMOUNT", value_delimiter = ',', value_parser = cost)]
     pub cost: Vec<(String, u64)>,
     #[command(flatten)]
+    pub secrets: HashedArgs,
+    /// json is the answer of the HTTP API
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: LineFormat,
+    #[command(flatten)]
     pub server: ServerArgs,
 }
 
@@ -61,11 +68,11 @@ fn costs(given: &[(String, u64)]) -> Result<CostsBody, Failure> {
 
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     let server = args.server.server(DATA_PORT)?;
-    let (entries, costs) = (client_entries(&args.client)?, costs(&args.cost)?);
+    let entries = args.secrets.entries(&args.client)?;
+    let costs = costs(&args.cost)?;
     let route = args.route.as_ref().map(|name| ("route", name));
     if let Some(wanted) = route.or(args.binding.as_ref().map(|name| ("binding", name))) {
-        print!("{}", describe(&binding::ask(&server, wanted, &entries, args.hits, &costs).await?));
-        return Ok(());
+        return show(&binding::ask(&server, wanted, &entries, args.hits, &costs).await?, args.output);
     }
     for Entry { key, .. } in entries.iter().filter(|entry| entry.key == "hits" || entry.key == "domain") {
         eprintln!("note: {key}=… is an entry of the descriptor here; --{key} sets the {key} of the request");
@@ -73,9 +80,7 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     if let Some(Entry { key, .. }) = entries.iter().find(|entry| entry.key.starts_with("cost.")) {
         eprintln!("note: {key}=… is an entry of the descriptor here; --cost UNIT=AMOUNT sets a cost of the request");
     }
-    let descriptors = vec![entries.clone()];
-    let (domain, hits) = (args.domain.clone(), args.hits);
-    let check = CheckBody { domain, descriptors, hits, limit: None, partial: false, id: None, costs };
+    let check = CheckBody { hits: args.hits, costs, ..CheckBody::new(args.domain.clone(), vec![entries.clone()]) };
     let body = serde_json::to_vec(&check).map_err(Failure::of)?;
     let answer = server.with_progress(server.ask(Method::POST, "/v1/explain", body.into())).await;
     let mut answer: ExplainAnswer = read(&server, answer.map_err(Failure::Failed)?)?;
@@ -83,7 +88,14 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
         let remembered = remembered_keys(&server, policy, &entries).await;
         policy.warnings.extend(remembered);
     }
-    print!("{}", describe(&answer));
+    show(&answer, args.output)
+}
+
+fn show(answer: &ExplainAnswer, format: LineFormat) -> Result<(), Failure> {
+    match format {
+        LineFormat::Text => print!("{}", describe(answer)),
+        LineFormat::Json => print_body(&serde_json::to_vec(answer).map_err(Failure::of)?),
+    }
     Ok(())
 }
 
@@ -134,6 +146,15 @@ fn row(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> [String; 8] {
     ]
 }
 
+/// As in `blocked for 12 min`, rounded up.
+pub(super) fn blocked_for(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("blocked for {seconds} s"),
+        120..7200 => format!("blocked for {} min", seconds.div_ceil(60)),
+        _ => format!("blocked for {} h", seconds.div_ceil(3600)),
+    }
+}
+
 fn notes(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> String {
     let mut notes = Vec::new();
     if let Some(limit) = limit {
@@ -141,6 +162,7 @@ fn notes(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> String {
         let source = policy.limits.iter().find(|other| other.overflow_to.as_ref() == Some(&limit.name));
         // The next period of its source may be enough.
         let can_wait = source.is_some_and(|source| source.retry_seconds.is_some());
+        notes.extend(limit.blocked_seconds.map(blocked_for));
         if limit.soft {
             let over = limit.used.and_then(|used| used.checked_sub(limit.limit)).filter(|over| *over > 0);
             notes.push(over.map_or("soft, denies nothing".to_owned(), |over| format!("soft, {over} over")));
@@ -172,6 +194,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn time_of_a_block_is_rounded_up() {
+        assert_eq!(
+            [119, 841, 86_399].map(blocked_for),
+            ["blocked for 119 s", "blocked for 15 min", "blocked for 24 h"]
+        );
+    }
+
+    #[test]
     fn limits_that_apply_come_before_policies_that_do_not() {
         let limit = ExplainedLimit {
             name: "day".to_owned(),
@@ -186,6 +216,7 @@ mod tests {
             reset_at: None,
             retry_seconds: Some(60),
             overflow_to: None,
+            blocked_seconds: None,
         };
         let policy = AppliedPolicy {
             policy: "shop/p".to_owned(),

@@ -30,10 +30,13 @@ mod columns;
 mod credential_files;
 mod dev;
 mod explain;
+mod hashed;
 mod inspect;
 mod lock;
+mod objects;
 mod ports;
 mod progress;
+mod reset;
 mod serve;
 mod status;
 mod stopped_node;
@@ -73,6 +76,14 @@ pub enum Command {
     ///
     /// By default, this replaces all policies of the owner `api`. See docs/guides/policies.md#through-the-http-api.
     Apply(apply::ApplyArgs),
+    /// List the names of policies, overrides or bindings, or print one of them
+    ///
+    /// See docs/reference/policy-files.md#ratelimiter-get-and-delete.
+    Get(objects::get::GetArgs),
+    /// Delete one policy, override or binding. Needs an admin port
+    ///
+    /// See docs/reference/policy-files.md#ratelimiter-get-and-delete.
+    Delete(objects::delete::DeleteArgs),
     /// Show the members of the cluster
     ///
     /// See docs/guides/nodes.md#check-a-cluster.
@@ -83,6 +94,10 @@ pub enum Command {
     Top(top::TopArgs),
     /// Show what would be decided about a request of a client or to a route, and why
     Explain(explain::ExplainArgs),
+    /// Unblock a client, and delete its hits in one policy. Needs an admin port
+    ///
+    /// See docs/guides/top.md#reset-a-client.
+    Reset(reset::ResetArgs),
     /// Show what the clients of a policy have used, or export that as CSV or JSON
     ///
     /// See docs/guides/accounts.md#read-accounts.
@@ -164,9 +179,12 @@ pub fn run(cli: Cli) -> ExitCode {
         Some(Command::Dev(args)) => runtime.block_on(dev::run(&args)),
         Some(Command::Validate(args)) => runtime.block_on(async { validate::run(&args) }),
         Some(Command::Apply(args)) => runtime.block_on(apply::run(&args)),
+        Some(Command::Get(args)) => runtime.block_on(objects::get::run(&args)),
+        Some(Command::Delete(args)) => runtime.block_on(objects::delete::run(&args)),
         Some(Command::Status(args)) => runtime.block_on(status::run(&args)),
         Some(Command::Top(args)) => runtime.block_on(top::run(&args)),
         Some(Command::Explain(args)) => runtime.block_on(explain::run(&args)),
+        Some(Command::Reset(args)) => runtime.block_on(reset::run(&args)),
         Some(Command::Accounts(args)) => runtime.block_on(accounts::run(&args)),
         Some(Command::Adjust(args)) => runtime.block_on(accounts::adjust::run(&args)),
         Some(Command::Events(args)) => runtime.block_on(accounts::events::run(&args)),
@@ -225,6 +243,9 @@ fn texts(errors: &[impl ToString]) -> Vec<String> {
 
 /// The entries by which a client is counted, as `key=value`. A value with a space at either end is quoted, to show that.
 fn client_name(entries: &BTreeMap<String, String>) -> String {
+    if entries.is_empty() {
+        return "everybody".to_owned();
+    }
     let quote = |value: &str| if value.trim() == value { "" } else { "\"" };
     let entries: Vec<_> = entries.iter().map(|(key, value)| format!("{key}={0}{value}{0}", quote(value))).collect();
     entries.join(" ")
@@ -271,13 +292,18 @@ fn object_name(metadata: &PolicyMetadata) -> String {
     format!("{}/{}", namespace.unwrap_or_default(), name.unwrap_or_default())
 }
 
-/// A list with an item a line, shortened to `LISTED_MAX` items.
-fn first_lines(items: &[String]) -> String {
+/// The first `LISTED_MAX` items, and one that counts the rest.
+fn first_items(items: &[String]) -> Vec<String> {
     let mut lines: Vec<_> = items.iter().take(LISTED_MAX).cloned().collect();
     if items.len() > LISTED_MAX {
         lines.push(format!("… and {} more", items.len() - LISTED_MAX));
     }
-    lines.into_iter().map(|line| line + "\n").collect()
+    lines
+}
+
+/// The same with an item a line.
+fn first_lines(items: &[String]) -> String {
+    first_items(items).into_iter().map(|line| line + "\n").collect()
 }
 
 fn fail(failure: Failure, print_error: fn(fmt::Arguments<'_>)) -> ExitCode {

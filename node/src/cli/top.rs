@@ -8,10 +8,11 @@ use std::io::{IsTerminal as _, stdout};
 use std::time::{Duration, Instant};
 
 use quorate_api::http::ClusterAnswer;
-use quorate_api::usage::UsageAnswer;
+use quorate_api::usage::{UnmatchedRequests, UsageAnswer};
 
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
+use super::explain::blocked_for;
 use super::output::print_screen;
 use super::status::{DATA_PORT, describe, why_not_ready};
 use super::{Failure, check_output, client_name};
@@ -20,6 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Lists longer than this do not fit on a screen.
 const POLICIES_MAX: usize = 8;
 const CLIENTS_MAX: usize = 5;
+const UNMATCHED_MAX: usize = 5;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct TopArgs {
@@ -45,7 +47,10 @@ pub(super) async fn run(args: &TopArgs) -> Result<(), Failure> {
         let (text, now) = match server.with_progress(answers).await {
             Ok((cluster, usage)) => {
                 let rates = rates(before.as_ref(), &usage);
-                (cluster + "\n" + &clients(&usage, &rates), Some((Instant::now(), usage)))
+                (
+                    cluster + "\n" + &clients(&usage, &rates) + &unmatched(&usage.unmatched),
+                    Some((Instant::now(), usage)),
+                )
             }
             // A node that restarts is back soon.
             Err(Failure::Failed(error)) if is_live => (format!("{error}\n"), None),
@@ -93,8 +98,11 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
             "" | quorate_api::spec::DEFAULT_DOMAIN => policy.policy.clone(),
             domain => format!("{} (domain {domain})", policy.policy),
         };
-        rows.push(vec![name, admitted.to_string(), policy.denied.to_string(), String::new(), rate]);
-        for client in policy.clients.iter().take(CLIENTS_MAX) {
+        let note = if policy.shadow { "shadow: denials are only reported" } else { "" };
+        rows.push(vec![name, admitted.to_string(), policy.denied.to_string(), String::new(), rate, note.to_owned()]);
+        let blocked = policy.clients.iter().skip(CLIENTS_MAX).filter(|client| client.blocked_seconds.is_some());
+        for client in policy.clients.iter().take(CLIENTS_MAX).chain(blocked.take(CLIENTS_MAX)) {
+            let would_be = if policy.shadow { "would be " } else { "" };
             let certain = |hits: u64| if policy.error == 0 { hits.to_string() } else { format!(">= {hits}") };
             rows.push(vec![
                 format!("  {}", client_name(&client.client)),
@@ -102,6 +110,7 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
                 certain(client.denied),
                 certain(client.near_limit),
                 String::new(),
+                client.blocked_seconds.map(|it| format!("{would_be}{}", blocked_for(it))).unwrap_or_default(),
             ]);
         }
     }
@@ -121,6 +130,21 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
     text + "\n"
 }
 
+/// The requests that no policy has limited, after an empty line.
+fn unmatched(all: &[UnmatchedRequests]) -> String {
+    if all.is_empty() {
+        return String::new();
+    }
+    let mut rows = vec![["UNMATCHED IN DOMAIN", "KEYS", "REQUESTS"].map(str::to_owned).to_vec()];
+    let row = |it: &UnmatchedRequests| vec![it.domain.clone(), it.keys.join(", "), it.requests.to_string()];
+    rows.extend(all.iter().take(UNMATCHED_MAX).map(row));
+    let mut text = format!("\n{}", columns(&rows));
+    if all.len() > UNMATCHED_MAX {
+        let _ = writeln!(text, "… and {} more", all.len() - UNMATCHED_MAX);
+    }
+    text + "no policy limits unmatched requests; `explain` shows why\n"
+}
+
 #[cfg(test)]
 mod tests {
     use quorate_api::usage::{ClientUsage, PolicyUsage};
@@ -128,10 +152,15 @@ mod tests {
     use super::*;
 
     fn usage(hits: u64) -> UsageAnswer {
-        let client =
-            ClientUsage { client: [("client_id".to_owned(), "a".to_owned())].into(), hits, denied: 2, near_limit: 9 };
+        let client = ClientUsage {
+            client: [("client_id".to_owned(), "a".to_owned())].into(),
+            hits,
+            denied: 2,
+            near_limit: 9,
+            blocked_seconds: None,
+        };
         let (policy, domain) = ("shop/p".to_owned(), "default".to_owned());
-        let policy = PolicyUsage { policy, hits, denied: 2, error: 1, clients: vec![client], domain };
+        let policy = PolicyUsage { policy, hits, denied: 2, error: 1, clients: vec![client], domain, shadow: false };
         UsageAnswer {
             seconds: 600,
             members: 3,
@@ -141,6 +170,8 @@ mod tests {
             policies_omitted: 7,
             hits,
             denied: 2,
+            unmatched: Vec::new(),
+            latency: Vec::new(),
         }
     }
 
@@ -159,6 +190,27 @@ in the last 10 min, from 2 of 3 members; 1 restarted and lost earlier counts
         let mut elsewhere = usage(100);
         elsewhere.policies[0].domain = "web".to_owned();
         assert!(clients(&elsewhere, &rates).contains("\nshop/p (domain web)  "));
+    }
+
+    #[test]
+    fn blocked_client_is_shown_after_heavier_ones_and_shadow_is_marked() {
+        let mut usage = usage(100);
+        usage.policies[0].clients = vec![usage.policies[0].clients[0].clone(); 8];
+        usage.policies[0].clients[7].blocked_seconds = Some(700);
+        let text = clients(&usage, &BTreeMap::new());
+        assert!(text.matches("client_id=a").count() == 6 && text.contains("  blocked for 12 min\n"), "{text}");
+        usage.policies[0].shadow = true;
+        let text = clients(&usage, &BTreeMap::new());
+        assert!(text.contains("-  shadow: denials are only reported\n"), "{text}");
+        assert!(text.contains("  would be blocked for 12 min\n"), "{text}");
+    }
+
+    #[test]
+    fn unmatched_requests_are_few_and_stay_on_their_lines() {
+        let entry = UnmatchedRequests { domain: "a\n".to_owned(), keys: vec!["\u{1b}".to_owned()], requests: 3 };
+        let text = unmatched(&vec![entry; 7]);
+        assert_eq!(text.matches("a\\u{a}               \\u{1b}         3\n").count(), 5, "{text}");
+        assert!(text.contains("\n… and 2 more\n") && unmatched(&[]).is_empty(), "{text}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `ratelimiter validate PATH…`: reports all errors and likely mistakes in files of policies, overrides and bindings.
+//! `ratelimiter validate PATH…`: reports errors and likely mistakes in files of policies, overrides and bindings.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 

@@ -67,20 +67,20 @@ async fn spend(node: &Node, team: &str, tokens: u64) {
 }
 
 #[derive(Debug)]
-struct Ended {
+pub(crate) struct Ended {
     code: i32,
-    out: String,
-    err: String,
+    pub(crate) out: String,
+    pub(crate) err: String,
 }
 
 impl Ended {
     /// The output of a command that must have succeeded, with single spaces between its columns.
-    fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         assert_eq!(self.code, 0, "{self:?}");
         self.out.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
     }
 
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         assert_eq!(self.code, 0, "{self:?}");
         serde_json::from_str(&self.out).unwrap()
     }
@@ -91,18 +91,18 @@ impl Ended {
     }
 
     #[track_caller]
-    fn assert_fails(&self, code: i32, words: &str) {
+    pub(crate) fn assert_fails(&self, code: i32, words: &str) {
         assert!(self.code == code && self.err.contains(words), "{self:?}");
     }
 }
 
 /// Arguments are separated by spaces.
-fn spawn(mut command: Command, arguments: &str) -> Child {
+pub(crate) fn spawn(mut command: Command, arguments: &str) -> Child {
     command.args(arguments.split(' ')).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.kill_on_drop(true).spawn().unwrap()
 }
 
-async fn ended(child: Child) -> Ended {
+pub(crate) async fn ended(child: Child) -> Ended {
     let output = child.wait_with_output().await.unwrap();
     let [out, err] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
     Ended { code: output.status.code().unwrap(), out, err }
@@ -114,7 +114,7 @@ fn ratelimiter(servers: impl Display) -> Command {
     command
 }
 
-async fn run(node: &Node, arguments: &str) -> Ended {
+pub(crate) async fn run(node: &Node, arguments: &str) -> Ended {
     ended(spawn(ratelimiter(node.admin()), arguments)).await
 }
 
@@ -385,7 +385,7 @@ async fn events_continue_after_their_cursor_and_a_gap_is_reported() {
 
 /// `kubectl quorate`, with a `kubectl` for which each node is a ready pod in the namespace `llm`. If the file `cut` exists,
 /// `kubectl exec` passes on only 300 bytes, and succeeds.
-fn plugin(cluster: &Cluster) -> Command {
+pub(crate) fn plugin(cluster: &Cluster) -> Command {
     let (dir, ready) = (cluster.dir().display(), json!({"conditions": [{"type": "Ready", "status": "True"}]}));
     let pod = |node: &Node| json!({"metadata": {"name": node.admin(), "namespace": "llm"}, "status": ready});
     let pods = json!({"items": cluster.nodes().iter().map(pod).collect::<Vec<_>>()});

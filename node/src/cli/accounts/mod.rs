@@ -12,7 +12,7 @@ mod export;
 pub(super) mod hints;
 mod lookup;
 mod overflows;
-mod request;
+pub(super) mod request;
 mod table;
 mod trail;
 
@@ -102,7 +102,7 @@ pub enum ListFormat {
     Json,
 }
 
-/// The output of `adjust` and `events`.
+/// The output of commands that have no CSV.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LineFormat {
     Text,

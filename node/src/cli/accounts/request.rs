@@ -28,7 +28,7 @@ pub(super) fn policy(text: &str) -> Result<PolicyName, String> {
 
 /// A path with its query. All that it is given is percent-encoded.
 #[derive(Clone, Debug)]
-pub(super) struct ApiPath(String);
+pub(in crate::cli) struct ApiPath(String);
 
 impl ApiPath {
     /// `suffix` is empty, or begins with a colon or a slash.
@@ -38,8 +38,12 @@ impl ApiPath {
     }
 
     pub fn of_policy(policy: &PolicyName) -> Self {
-        let [namespace, name] = [&policy.namespace, &policy.name].map(|part| utf8_percent_encode(part, ENCODED));
-        Self(format!("/v1/policies/{namespace}/{name}"))
+        Self::of_object("policies", policy)
+    }
+
+    pub fn of_object(collection: &str, object: &PolicyName) -> Self {
+        let [namespace, name] = [&object.namespace, &object.name].map(|part| utf8_percent_encode(part, ENCODED));
+        Self(format!("/v1/{collection}/{namespace}/{name}"))
     }
 
     pub fn of_events(namespace: &str) -> Self {

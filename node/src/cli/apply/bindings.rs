@@ -15,7 +15,7 @@ use crate::cli::admin_client::{Server, read};
 use crate::cli::{Failure, object_name, texts};
 
 /// The bindings of a node that is ready.
-pub(super) async fn in_force(server: &Server) -> Result<Vec<BindingView>, Failure> {
+pub(in crate::cli) async fn in_force(server: &Server) -> Result<Vec<BindingView>, Failure> {
     server.find_ready().await.map_err(Failure::Failed)?;
     match server.get("/v1/bindings").await.map_err(Failure::Failed)? {
         (StatusCode::NOT_FOUND, _) => {

@@ -4,12 +4,15 @@
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
 
-use quorate_api::account_warnings::{edit_warnings, override_account_warnings};
+use quorate_api::account_warnings::edit_warnings;
 use quorate_api::document::Page;
 use quorate_api::http::{Owner, PolicyList, PolicyView, policy_ref};
-use quorate_api::{BindingDocument, FileError, OverrideDocument, PolicyDocument, PolicyFiles, SET_BYTES_MAX};
+use quorate_api::{
+    BindingDocument, FileError, OverrideDocument, PolicyDocument, PolicyFiles, SET_BYTES_MAX, override_mistakes,
+};
 use quorate_limits::{Policy, PolicyName};
 use serde::{Deserialize, Serialize};
 
@@ -17,11 +20,11 @@ use self::diff::{Changes, Document};
 use self::overrides::BATCH_MAX;
 use super::admin_client::{ADMIN_PORT, Server, ServerArgs, is_too_old_for, read};
 use super::validate::{read_files, warn, warnings};
-use super::{Failure, count, first_lines, object_name, texts};
+use super::{Failure, count, first_items, first_lines, object_name, texts};
 
-mod bindings;
+pub(super) mod bindings;
 mod diff;
-mod overrides;
+pub(super) mod overrides;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ApplyArgs {
@@ -33,10 +36,10 @@ pub struct ApplyArgs {
     #[arg(short = 'R', long)]
     pub recursive: bool,
     /// Delete all other policies of the admin API, and its other overrides or bindings if the files have any of that
-    /// kind. Files with only overrides or bindings delete no policy. --prune=false keeps everything
-    #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+    /// kind. Files with only overrides or bindings delete no policy. --prune=false keeps everything [default: true]
+    #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set)]
     #[arg(num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
-    pub prune: bool,
+    pub prune: Option<bool>,
     /// Change nothing, and show what would change
     #[arg(long)]
     pub dry_run: bool,
@@ -45,11 +48,12 @@ pub struct ApplyArgs {
 }
 
 pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
+    let prune = args.prune.unwrap_or(true);
     let files = read_files(&args.paths, args.recursive)
         .map_err(|error| Failure::Failed(format!("nothing was applied\n{}", texts(&error.into_errors()).join("\n"))))?;
     let of_files = warnings(&files);
     warn(&of_files);
-    if args.prune && files.export == Some(Page::WithNext) {
+    if prune && files.export == Some(Page::WithNext) {
         let text = "nothing was applied: the files lack the last page of a list of overrides, so the rest would be \
                     deleted; add the following pages, or use --prune=false";
         return Err(Failure::Failed(text.to_owned()));
@@ -65,12 +69,12 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let need = if args.dry_run {
         Some("to compare them")
     } else {
-        (args.prune && !skipped.is_empty()).then_some("to keep those of skipped files")
+        (prune && !skipped.is_empty()).then_some("to keep those of skipped files")
     };
     let policies_before = optional(in_force(&server).await, "policies", need)?;
     let fits_set = has_policies && overrides.len() <= BATCH_MAX;
     let overrides_before = if has_overrides {
-        let need = need.or((args.prune && !fits_set).then_some("to delete those that the files lack"));
+        let need = need.or((prune && !fits_set).then_some("to delete those that the files lack"));
         // Only a dry run must know those of other owners, of which there may be very many.
         optional(overrides::in_force(&server, !args.dry_run).await, "overrides", need)?
     } else {
@@ -88,23 +92,20 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     }
     let before = policies_before.iter().flatten().filter(|_| has_policies).map(|view| (&view.policy, view.owner));
     let policy_changes =
-        Changes::new(before, &policies, |name| !args.prune || skipped.iter().any(|file| file.may_contain(name)));
+        Changes::new(before, &policies, |name| !prune || skipped.iter().any(|file| file.may_contain(name)));
     let before = overrides_before.iter().flatten().map(|view| (&view.document, view.owner));
-    let override_changes = Changes::new(before, &overrides, |name| {
-        !args.prune || skipped.iter().any(|file| file.may_contain_override(name))
-    });
+    let override_changes =
+        Changes::new(before, &overrides, |name| !prune || skipped.iter().any(|file| file.may_contain_override(name)));
     let before = bindings_before.iter().flatten().filter(|_| has_bindings).map(|view| (&view.document, view.owner));
-    let binding_changes = Changes::new(before, &bindings, |name| {
-        !args.prune || skipped.iter().any(|file| file.may_contain_binding(name))
-    });
+    let binding_changes =
+        Changes::new(before, &bindings, |name| !prune || skipped.iter().any(|file| file.may_contain_binding(name)));
     warn(&account_edits(&policy_changes));
     warn(&overrides::unfit_warnings(&server, &policy_changes, &override_changes).await);
     warn(&missing_policies(&files, policies_before.as_deref().unwrap_or_default(), &policy_changes));
     let stored = bindings_before.as_deref().unwrap_or_default();
     warn(&bindings::warnings(&files, (policies_before.as_deref(), &policy_changes), (stored, &binding_changes)));
     if args.dry_run {
-        let diff =
-            [policy_changes.diff(args.prune), override_changes.diff(args.prune), binding_changes.diff(args.prune)];
+        let diff = [policy_changes.diff(prune), override_changes.diff(prune), binding_changes.diff(prune)];
         let conflict = policy_changes.conflict().or(override_changes.conflict()).or(binding_changes.conflict());
         let taken = bindings::taken_route(&files.bindings, stored, &binding_changes);
         return dry_run(&server, &diff.concat(), conflict.or(taken.as_deref())).await;
@@ -112,24 +113,42 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
 
     // Only what is in one request takes effect together.
     let set = Set {
-        policies: has_policies.then(|| policy_changes.with_kept(&policies, args.prune)),
-        prune: (!args.prune).then_some(false),
-        overrides: has_overrides.then(|| override_changes.with_kept(&overrides, args.prune)),
-        bindings: has_bindings.then(|| binding_changes.with_kept(&bindings, args.prune)),
+        policies: has_policies.then(|| policy_changes.with_kept(&policies, prune)),
+        prune: (!prune).then_some(false),
+        overrides: has_overrides.then(|| override_changes.with_kept(&overrides, prune)),
+        bindings: has_bindings.then(|| binding_changes.with_kept(&bindings, prune)),
     };
     let lines = ChangedLines {
-        policies: changed_lines(policies_before.is_some(), &policy_changes, args.prune),
-        overrides: changed_lines(overrides_before.is_some(), &override_changes, args.prune),
-        bindings: changed_lines(bindings_before.is_some(), &binding_changes, args.prune),
+        policies: changed_lines(policies_before.is_some(), &policy_changes, prune),
+        overrides: changed_lines(overrides_before.is_some(), &override_changes, prune),
+        bindings: changed_lines(bindings_before.is_some(), &binding_changes, prune),
     };
     let batches = Some(&override_changes).filter(|_| has_overrides && (overrides_before.is_some() || !fits_set));
     let of_node = write(&server, set, batches, &lines).await?;
     if policies_before.is_none() {
         // Only the node could compare the files with the policies in force.
         let new = of_node.iter().filter(|it| !of_files.iter().any(|shown| shown.ends_with(&it.message)));
-        warn(&new.map(|it| format!("{}: {}: {}", it.name, it.path, it.message)).collect::<Vec<_>>());
+        warn(&new.map(ToString::to_string).collect::<Vec<_>>());
+    }
+    if args.prune.is_none() {
+        note_deletions(&[deleted(&policy_changes), deleted(&override_changes), deleted(&binding_changes)].concat());
     }
     Ok(())
+}
+
+fn deleted<D: Document>(changes: &Changes<'_, D>) -> Vec<String> {
+    changes.deleted().map(|name| format!("{}{name}", D::LABEL)).collect()
+}
+
+/// Users of `kubectl apply` do not expect deletions.
+fn note_deletions(names: &[String]) {
+    if !names.is_empty() {
+        eprintln!(
+            "note: apply has deleted what the files lack: {}. Use --prune=false to only add and change, or --prune to \
+             delete without this note",
+            first_items(names).join(", ")
+        );
+    }
 }
 
 /// Warnings for the changes and deletions of policies that take accounts away.
@@ -142,20 +161,26 @@ fn account_edits(changes: &Changes<'_, PolicyDocument>) -> Vec<String> {
     changes.edited().filter_map(of_policy).flatten().collect()
 }
 
-/// The response to a set.
+/// The response to a set or a deletion.
 #[derive(Deserialize)]
-struct Applied {
+pub(super) struct Applied {
     /// The revision of the policies.
     revision: u64,
     #[serde(default)]
-    warnings: Vec<NodeWarning>,
+    pub warnings: Vec<NodeWarning>,
 }
 
 #[derive(Deserialize)]
-struct NodeWarning {
+pub(super) struct NodeWarning {
     name: String,
     path: String,
     message: String,
+}
+
+impl fmt::Display for NodeWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}: {}", self.name, self.path, self.message)
+    }
 }
 
 /// What is printed about the objects of each kind once they are written.
@@ -224,7 +249,7 @@ fn optional<T>(read: Result<T, Failure>, kind: &str, need: Option<&str>) -> Resu
 }
 
 /// The policies of a node that is ready. Any other node may know none, or old ones.
-async fn in_force(server: &Server) -> Result<Vec<PolicyView>, Failure> {
+pub(super) async fn in_force(server: &Server) -> Result<Vec<PolicyView>, Failure> {
     server.find_ready().await.map_err(Failure::Failed)?;
     let list: PolicyList = read(server, server.get("/v1/policies").await.map_err(Failure::Failed)?)?;
     Ok(list.policies)
@@ -248,8 +273,7 @@ fn missing_policies(files: &PolicyFiles, before: &[PolicyView], changes: &Change
                 policy_ref(name)
             ));
         }
-        let mut of_accounts =
-            own.filter_map(|it| Some((it, override_account_warnings(it, &policy).into_iter().next()?)));
+        let mut of_accounts = own.filter_map(|it| Some((it, override_mistakes(it, &policy).into_iter().next()?)));
         of_accounts.next().map(|(object, mistake)| format!("override {}: {mistake}", policy_ref(&object.name)))
     };
     files.missing_policies.iter().filter_map(warning).collect()

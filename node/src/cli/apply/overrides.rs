@@ -18,7 +18,7 @@ use crate::cli::progress::Progress;
 pub(super) const BATCH_MAX: usize = 1000;
 
 /// The overrides of a node that is ready: those of owner `api`, or all.
-pub(super) async fn in_force(server: &Server, only_own: bool) -> Result<Vec<OverrideView>, Failure> {
+pub(in crate::cli) async fn in_force(server: &Server, only_own: bool) -> Result<Vec<OverrideView>, Failure> {
     list(server, if only_own { "&owner=api" } else { "" }).await
 }
 

@@ -102,10 +102,16 @@ fn limits(policy: &PolicyDocument) -> String {
             (None, None) if limit.algorithm == Algorithm::Balance => format!("a balance of {amount}"),
             (None, None) => format!("{amount} at once"),
         };
+        let text = text + &limit.block_for.map(|time| format!(" (then blocked for {time})")).unwrap_or_default();
         if limit.soft { text + " (soft)" } else { text }
     });
     let limits: Vec<_> = limits.collect();
-    format!("{}: {} for each {}", object_name(&policy.metadata), limits.join(" and "), spec.count_by.join(" and "))
+    let clients = if spec.count_by.is_empty() {
+        "everybody together".to_owned()
+    } else {
+        format!("each {}", spec.count_by.join(" and "))
+    };
+    format!("{}: {} for {clients}", object_name(&policy.metadata), limits.join(" and "))
 }
 
 #[cfg(test)]
