@@ -78,6 +78,9 @@ pub(super) fn describe(cluster: &ClusterAnswer, not_ready: Option<&str>) -> Stri
     } else if not_ready.is_none() {
         text.push_str("this node has not joined a cluster yet\n");
     }
+    if cluster.policy_reload_failed {
+        text.push_str("policy reload failed: this node's policy files are not in force; its log says why\n");
+    }
     text
 }
 
@@ -247,6 +250,7 @@ mod tests {
             date: None,
             clocks_agree: None,
             feature_level: None,
+            policy_reload_failed: false,
         };
         let expected = "\
 cluster 00000000000000aa  term 3  revision 7
@@ -319,6 +323,7 @@ clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
             date: None,
             clocks_agree: None,
             feature_level: None,
+            policy_reload_failed: false,
         };
         assert!(
             table(&cluster)
@@ -346,6 +351,7 @@ clock: node-3 is 3600 s ahead of the cluster's date; synchronize its clock
             date: None,
             clocks_agree: None,
             feature_level: None,
+            policy_reload_failed: false,
         };
         assert_eq!(describe(&cluster, None), "this node has not joined a cluster yet\n");
         assert_eq!(describe(&cluster, Some("it sees no other node")), "not ready: it sees no other node\n");

@@ -301,6 +301,15 @@ pub struct ServeArgs {
     #[arg(long, env = "POLICIES", value_name = "PATH", hide_env_values = true, help_heading = POLICIES)]
     pub policies: Option<String>,
 
+    /// Whether the node reloads POLICIES when the files change [default: false]
+    ///
+    /// It reads them every second. Deleting a policy or a limit still needs SIGHUP, because a file may be half saved. See
+    /// docs/reference/policy-files.md#watch-the-files.
+    ///
+    /// Example: POLICIES_WATCH=true
+    #[arg(long, env = "POLICIES_WATCH", value_name = "BOOL", hide_env_values = true, help_heading = POLICIES)]
+    pub policies_watch: Option<String>,
+
     /// The limit for clients that no policy matches, or `none` [default: 10/60s]
     ///
     /// The limit is a fixed window, counted by client_id in the domain `default`. The setting is only read when the
@@ -311,9 +320,10 @@ pub struct ServeArgs {
     #[arg(long, env = "DEFAULT_LIMIT", value_name = "HITS/WINDOW", hide_env_values = true, help_heading = POLICIES)]
     pub default_limit: Option<String>,
 
-    /// Whether `POST /rate/reset` is enabled [default: true]
+    /// Whether the data port resets the counters of any policy [default: true]
     ///
-    /// Set it to `false` if clients can reach the data port.
+    /// Set it to `false` if clients can reach the data port. That disables `POST /rate/reset`, and restricts
+    /// `POST /v1/reset` to policies with `blockFor`. The admin port always serves `POST /v1/reset`.
     ///
     /// Example: RATE_RESET=false
     #[arg(long, env = "RATE_RESET", value_name = "BOOL", hide_env_values = true, help_heading = POLICIES)]

@@ -42,6 +42,7 @@ pub struct Settings {
     /// In bytes.
     pub disk_reserve: u64,
     pub policies: Option<PathBuf>,
+    pub policies_watch: bool,
     pub default_limit: Option<DefaultLimit>,
     pub doors: DoorSettings,
     pub connections_max: usize,
@@ -181,6 +182,7 @@ impl Settings {
             node_name,
             disk_reserve: reader.size("DISK_RESERVE", args.disk_reserve.as_deref(), DISK_RESERVE_DEFAULT),
             policies: reader::given(args.policies.as_deref()).map(PathBuf::from),
+            policies_watch: reader.switch("POLICIES_WATCH", args.policies_watch.as_deref(), false),
             default_limit: reader.default_limit(args.default_limit.as_deref()),
             doors: DoorSettings {
                 rate_reset: reader.switch("RATE_RESET", args.rate_reset.as_deref(), true),

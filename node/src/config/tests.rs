@@ -49,6 +49,7 @@ fn unset_settings_have_their_defaults() {
         data_dir: "./data/host-1".into(),
         data_dir_source: DataDirSource::HostName,
         policies: None,
+        policies_watch: false,
         default_limit: Some(DefaultLimit { limit: 10, window: Duration::from_mins(1) }),
         doors: DoorSettings::default(),
         connections_max: 20_000,

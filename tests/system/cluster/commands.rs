@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
+use crate::watched_files::expect_failed;
+
 /// The text of a policy file.
 fn file(name: &str, quota: u64) -> String {
     policy(name, name, &json!([limit("FixedWindow", quota, "24h")])).to_string()
@@ -73,11 +75,14 @@ async fn folder_emptied_before_sighup_changes_no_policy_and_the_log_says_so() {
     node.start();
     node.wait_until_ready().await;
     warned(1).await;
+    expect_failed(node, true).await;
     std::fs::write(folder.join("a.yaml"), file("mine", 1)).unwrap();
     reloaded(true).await;
+    expect_failed(node, false).await;
     std::fs::remove_file(folder.join("a.yaml")).unwrap();
     node.signal(Signal::HUP);
     warned(2).await;
+    expect_failed(node, true).await;
     assert!(has(node, "mine").await);
     std::fs::write(folder.join("none.yaml"), "").unwrap();
     reloaded(false).await;

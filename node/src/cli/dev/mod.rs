@@ -48,7 +48,8 @@ pub struct DevArgs {
     /// The folder for the nodes' data, with a subfolder for each
     #[arg(long, value_name = "DIR", default_value = "./data")]
     pub data: PathBuf,
-    /// QuotaPolicy, QuotaOverride and QuotaBinding YAML for the cluster: a file, or a folder of them
+    /// QuotaPolicy, QuotaOverride and QuotaBinding YAML for the cluster: a file, or a folder of them. They are reloaded
+    /// when they change
     #[arg(long, value_name = "PATH")]
     pub policies: Option<PathBuf>,
     /// Encrypt all connections, with certificates in a subfolder of the data

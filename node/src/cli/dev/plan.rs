@@ -68,6 +68,7 @@ pub(super) fn members(args: &DevArgs, loopback: IpAddr, is_free: impl Fn(SocketA
             ("STOP_WITH_STDIN", "true".to_owned()),
         ];
         settings.extend(args.policies.as_ref().map(|path| ("POLICIES", path.display().to_string())));
+        settings.extend(args.policies.as_ref().map(|_| ("POLICIES_WATCH", "true".to_owned())));
         settings.extend(listen.resp.map(|address| ("RESP_PORT", address.port().to_string())));
         if args.secure {
             let certs = args.data.join(CERTS);
@@ -126,6 +127,13 @@ mod tests {
         assert_eq!(setting("CLUSTERS"), Some("127.0.0.1:50011,127.0.0.1:50012,127.0.0.1:50013"));
         assert_eq!(setting("RAFT_PORT"), Some("20403"));
         assert_eq!(setting("DATA_DIR"), Some("./data/node-3"));
+    }
+
+    #[test]
+    fn members_watch_their_policy_files() {
+        for member in members(&DevArgs { policies: Some("policies".into()), ..args(3) }, ipv4(), |_| true) {
+            assert!(member.settings.contains(&("POLICIES_WATCH", "true".to_owned())), "{member:?}");
+        }
     }
 
     #[test]

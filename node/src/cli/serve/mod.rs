@@ -4,12 +4,10 @@
 //! receives a signal or the node fails. Invalid settings are reported before the disk is touched.
 
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{Fuse, FusedFuture as _, FutureExt as _};
 use quorate_api::SET_BYTES_MAX;
 use quorate_node_network::security::ConnectionLimiter;
 use quorate_node_platform::Tokio;
@@ -25,6 +23,7 @@ use quorate_node_server::{Listener, resp, rls};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 
 use super::ports::Ports;
 use super::{Failure, texts};
@@ -46,6 +45,7 @@ mod start;
 
 use client_threads::ClientThreads;
 use panics::Panics;
+use policy_files::Reloads;
 use security::Security;
 use servers::{STREAMS_GRACE, Servers};
 use signals::{SignalAction, Signals};
@@ -93,11 +93,18 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     if let Some(policies) = policies {
         policy_files::await_in_force(node, policies);
     }
+    let reloads = settings.policies.as_deref().map(|path| Reloads {
+        node,
+        path,
+        is_watched: settings.policies_watch,
+        status: metrics.policy_reload(),
+        requested: Notify::new(),
+    });
     let on_client_threads = threads.handle.enter();
     let ports = ClientPorts { server, admin, grpc, health, resp };
     let servers = start_servers(&settings, node, metrics, security, ports, budget)?;
     drop(on_client_threads);
-    let ended = serve_until_ended(node, &servers, settings.policies.as_deref(), &mut signals, &panics).await;
+    let ended = serve_until_ended(node, &servers, reloads, &mut signals, &panics).await;
     let result = end(&settings, running, servers, signals, ended).await;
     if let Some(traces) = traces {
         traces.stop().await;
@@ -173,37 +180,25 @@ fn admin_bounds() -> Bounds {
 async fn serve_until_ended(
     node: &Arc<Node<Tokio>>,
     servers: &Servers,
-    policies: Option<&Path>,
+    reloads: Option<Reloads<'_>>,
     signals: &mut Signals,
     panics: &Panics,
 ) -> Result<SignalAction, End> {
-    let mut proposing = policies.map(|path| policy_files::propose(node, path));
+    let mut reloading = std::pin::pin!(async {
+        match &reloads {
+            Some(reloads) => reloads.run().await,
+            None => std::future::pending().await,
+        }
+    });
     let mut stays = true;
     let mut cluster_log = std::pin::pin!(cluster_log::follow(node));
-    let (mut checking, mut wants_reload) = (Fuse::terminated(), false);
     loop {
-        // On one other thread, so that files that hang cannot keep the node from stopping.
-        if let Some(path) = policies
-            && checking.is_terminated()
-            && std::mem::take(&mut wants_reload)
-        {
-            let path = path.to_owned();
-            checking = tokio::task::spawn_blocking(move || policy_files::check(&path).map(|_| path)).fuse();
-        }
         let action = tokio::select! {
             biased;
             end = on_tokio::ended(node) => return Err(end),
             reason = panics.happened() => return Err(End::Failed(reason)),
             action = signals.next() => action,
-            checked = &mut checking => {
-                match checked {
-                    // Replacing the old proposal aborts it, if it still waits for a leader.
-                    Ok(Ok(path)) => drop(proposing.replace(policy_files::propose(node, &path))),
-                    Ok(Err(errors)) => policy_files::log_invalid(&errors),
-                    Err(error) => tracing::error!("the policy files were not read: {error}"),
-                }
-                continue;
-            }
+            never = &mut reloading => match never {},
             never = &mut cluster_log => match never {},
             () = node.leaving(), if stays => {
                 tracing::info!("this node is leaving its cluster; asking its clients to connect to other nodes");
@@ -212,8 +207,8 @@ async fn serve_until_ended(
                 continue;
             }
         };
-        match (action, policies) {
-            (SignalAction::Reload, Some(_)) => wants_reload = true,
+        match (action, &reloads) {
+            (SignalAction::Reload, Some(reloads)) => reloads.requested.notify_one(),
             (SignalAction::Reload, None) => tracing::info!("nothing to reload: POLICIES is not set"),
             (stop, _) => return Ok(stop),
         }
