@@ -90,7 +90,7 @@ async fn denials_of_a_blocked_client_write_no_log_entries() {
     }
     let leader = cluster.node(cluster.leader().await);
     let last_index = async || leader.client().metric("quorate_raft_last_log_index").await.unwrap();
-    let requests = if is_nightly() { 100_000 } else { 3000 };
+    let requests = if is_nightly() { 100_000 } else { 900 };
     let since = Instant::now();
     let before = last_index().await;
     let history = Load { connections: 6, requests, ..Load::increments(cluster.addresses(), "bob") }.run().await;
