@@ -46,26 +46,26 @@ fn spellings() -> Vec<String> {
     changes.clone().map(|one| [one, one]).chain(pairs).map(spell).collect()
 }
 
-/// Without an HTTP library, which would refuse or repair many spellings.
-async fn status(gateway: &Gateway, client: &str, path: &str) -> u16 {
+/// Without an HTTP library, which would refuse or repair many spellings. `None` if the gateway just closes the connection.
+async fn status(gateway: &Gateway, client: &str, path: &str) -> Option<u16> {
     let mut stream = BufReader::new(TcpStream::connect(gateway.address).await.unwrap());
     let head = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-Client-Id: {client}\r\nConnection: close\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
     let mut line = String::new();
-    tokio::time::timeout(TIMEOUT, stream.read_line(&mut line)).await.unwrap().unwrap();
-    line.split(' ').nth(1).unwrap_or_else(|| panic!("no response for {path}")).parse().unwrap()
+    tokio::time::timeout(TIMEOUT, stream.read_line(&mut line)).await.unwrap().ok()?;
+    line.split(' ').nth(1)?.parse().ok()
 }
 
 /// The spellings that reach the handler, but that the template does not deny to a client without quota.
 async fn misses(name: String, gateway: &Gateway, spellings: &[String]) -> Vec<String> {
-    assert_eq!(status(gateway, "limited", "/users/1/other").await, 404, "{name}");
+    assert_eq!(status(gateway, "limited", "/users/1/other").await, Some(404), "{name}");
     let mut handled = 0;
     let mut misses = Vec::new();
     for path in spellings {
-        if status(gateway, "free", path).await == HANDLED {
+        if status(gateway, "free", path).await == Some(HANDLED) {
             handled += 1;
             let status = status(gateway, "limited", path).await;
-            misses.extend((status != 429).then(|| format!("{name}: {status} for {path:.60}")));
+            misses.extend((status != Some(429)).then(|| format!("{name}: {status:?} for {path:.60}")));
         }
     }
     assert!(handled >= 10, "{name}: only {handled} spellings reach the handler");
@@ -129,7 +129,7 @@ async fn every_spelling_that_reaches_a_handler_is_counted_by_its_template() {
         all.extend(join_all(each).await.concat());
         for (name, gateway) in &gateways {
             let too_long = status(gateway, "free", &format!("/users/{}/export", "x".repeat(8192))).await;
-            assert_eq!(too_long, if *name == "nginx" { 414 } else { 429 }, "{name}");
+            assert_eq!(too_long, Some(if *name == "nginx" { 414 } else { 429 }), "{name}");
         }
     }
     assert!(all.is_empty(), "{}", all.join("\n"));
