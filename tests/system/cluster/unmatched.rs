@@ -28,7 +28,7 @@ async fn usage(client: &mut Client) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unmatched_requests_and_decision_times_of_all_members_are_added() {
-    let cluster = ClusterBuilder::new(3).start().await;
+    let cluster = ClusterBuilder::new(3).set("DEFAULT_LIMIT", "10/1m").start().await;
     let mut exempting = hourly_policy("free", "free", 1);
     exempting["spec"]["overrides"] = json!([{"match": [{"key": "client_id", "exact": "free"}], "exempt": true}]);
     put_policies(&cluster, &[exempting]).await;
@@ -56,21 +56,19 @@ async fn unmatched_requests_and_decision_times_of_all_members_are_added() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn token_sees_only_the_unmatched_requests_of_its_domains() {
+async fn token_with_domains_cannot_read_unmatched_requests_of_others() {
     let cluster = ClusterBuilder::new(1).set("TOKENS_FILE", "{dir}/tokens").build().await;
-    let (sender, sender_line) = new_token("sender", "decide");
+    let (sender, sender_line) = new_token("sender", "decide,read");
     let (reader, reader_line) = new_token("reader", "read");
     fs::write(cluster.dir().join("tokens"), format!("{sender_line}{} shop\n", reader_line.trim())).unwrap();
     let node = cluster.node(0);
     node.start();
     node.wait_until_ready().await;
     let with = |token: &str| node.client().header("authorization", format!("Bearer {token}").as_bytes());
-    for domain in ["shop", "bank"] {
-        send(&mut with(&sender), &check(domain, &["usr"])).await;
-    }
-    let answer = usage(&mut with(&reader)).await;
-    assert_eq!(answer["unmatched"], json!([{"domain": "shop", "keys": ["usr"], "requests": 1}]));
-    assert_eq!(answer.get("latency"), None);
+    send(&mut with(&sender), &check("bank", &["usr"])).await;
+    let answer = usage(&mut with(&sender)).await;
+    assert_eq!(answer["unmatched"], json!([{"domain": "bank", "keys": ["usr"], "requests": 1}]));
+    with(&reader).get("/v1/usage").await.unwrap().expect_status(403);
 }
 
 #[tokio::test(flavor = "multi_thread")]
