@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import os
 import time
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -109,5 +110,7 @@ async def work_through_restart(cluster: Cluster) -> None:
 
 
 def test_workers_share_a_limit_through_a_rolling_restart(tmp_path: Path) -> None:
-    with Cluster(tmp_path, POLICY) as cluster:
+    # Restarts in quick succession save CPU time. The documented figure is for the default.
+    settings = {} if "CHECK_DURATIONS" in os.environ else {"DRAIN_DELAY": "1s"}
+    with Cluster(tmp_path, POLICY, settings=settings) as cluster:
         asyncio.run(work_through_restart(cluster))
