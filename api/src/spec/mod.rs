@@ -221,9 +221,14 @@ pub struct QuotaPolicySpec {
     /// An empty list makes one counter for all requests, and needs feature level 6.
     #[serde(default = "default_count_by")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 256)))]
-    #[schemars(extend("x-kubernetes-list-type" = "set"))]
+    // Server-side apply would merge a set with its default, and turn `[]` into `[client_id]`.
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": "self.all(key, bytes(key).size() <= 256)", "message": "a key has more than 256 bytes"},
+        {
+            "rule": "self.all(key, self.exists_one(other, other == key))",
+            "message": "a key is a duplicate; name each key once",
+        },
     ]))]
     pub count_by: Vec<String>,
     /// The keys of `countBy` whose values are IP addresses, which are then counted by network.

@@ -52,7 +52,7 @@
   refusedByNode: 'spec.countBy: has 9 entries'
 - name: count_by_names_a_key_twice
   spec: {clusterRef: {name: edge}, countBy: [a, b, a], limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}]}
-  refused: 'spec.countBy[2]: Duplicate value'
+  refused: 'a key is a duplicate'
   refusedByNode: 'spec.countBy[2]: "a" is a duplicate'
 - name: count_by_has_an_empty_key
   spec: {clusterRef: {name: edge}, countBy: [''], limits: [{name: daily, algorithm: FixedWindow, limit: 100, window: 24h}]}

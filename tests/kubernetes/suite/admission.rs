@@ -93,6 +93,20 @@ pub async fn invalid_specs_are_refused_by_kubectl_create_and_apply(lab: &Lab) {
     }
 }
 
+pub async fn server_side_apply_replaces_count_by_as_a_whole(lab: &Lab) {
+    lab.install_operator().await;
+    let namespace = lab.create_namespace("count-by").await;
+    let mut short = policy("short", "edge", "s-", 10, "1h");
+    short["spec"]["limits"] = json!([{"limit": 10, "window": "1h"}]);
+    namespace.apply(&short).await;
+    for keys in [json!(["user"]), json!([])] {
+        short["spec"]["countBy"] = keys.clone();
+        namespace.apply(&short).await;
+        let stored = namespace.get("QuotaPolicy", "short").await.expect("the policy exists");
+        assert_eq!(stored["spec"]["countBy"], keys);
+    }
+}
+
 pub async fn policy_of_a_newer_operator_is_reported_and_stays_in_force(lab: &Lab) {
     let namespace = lab.create_cluster("unreadable", "known", 10, TIMEOUT).await;
     // Simulates the CRD of a later version.

@@ -112,6 +112,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     security::stranger_changes_neither_policies_nor_members,
     admission::specs_are_accepted_or_refused_as_the_tables_say,
     admission::invalid_specs_are_refused_by_kubectl_create_and_apply,
+    admission::server_side_apply_replaces_count_by_as_a_whole,
     [nightly] admission::policy_of_a_newer_operator_is_reported_and_stays_in_force,
     [nightly] foreign_objects::existing_service_is_left_unchanged_and_the_cluster_waits,
     [nightly] foreign_objects::orphaned_cluster_keeps_serving_and_is_adopted_as_documented,
