@@ -67,9 +67,10 @@ fn api_server_accepts_and_refuses_the_specs_of_the_tables() {
         ("RateLimitCluster", schema_of::<RateLimitCluster>(), clusters()),
     ] {
         assert!(cases.iter().any(|case| case.refused.is_none()) && cases.len() > 20, "the table is incomplete");
+        let rules = schema::rules(&schema);
         for case in cases {
             let old = case.old.as_ref().map(|spec| case.object(kind, NAMESPACE, spec));
-            let found = schema::refusals(&schema, &case.object(kind, NAMESPACE, &case.spec), old.as_ref());
+            let found = schema::refusals_by(&rules, &schema, &case.object(kind, NAMESPACE, &case.spec), old.as_ref());
             check(&case, &found, case.refused.as_ref(), "an API server");
         }
     }

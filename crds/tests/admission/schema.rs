@@ -1,20 +1,29 @@
 //! Validates an object against its schema as an API server does, and reports errors in the same words. Covers only what
 //! Quorate's schemas use. kube-cel evaluates the CEL rules.
 
-use kube_cel::Validator;
+use kube_cel::CompiledSchema;
 use kube_cel::cel::Program;
 use serde_json::{Map, Value};
 
 /// All errors that an API server would report for `object`.
 pub fn refusals(schema: &Value, object: &Value, old: Option<&Value>) -> Vec<String> {
+    refusals_by(&rules(schema), schema, object, old)
+}
+
+/// Compiling takes much longer than validating, so a table does it once.
+pub fn rules(schema: &Value) -> CompiledSchema {
+    kube_cel::compile_schema(&with_time_zones(schema))
+}
+
+/// Like [`refusals`], with the [`rules`] of the schema.
+pub fn refusals_by(rules: &CompiledSchema, schema: &Value, object: &Value, old: Option<&Value>) -> Vec<String> {
     let object = kube_cel::apply_defaults(schema, &without_nulls(schema, object));
     let old = old.map(|old| kube_cel::apply_defaults(schema, old));
-    let schema = &with_time_zones(schema);
     let mut found = Vec::new();
     walk("", schema, &object, &mut found);
     // Like an API server, check the rules only for an object that matches the schema.
     if found.is_empty()
-        && let Err(errors) = Validator::new().validate(schema, &object, old.as_ref())
+        && let Err(errors) = kube_cel::validate_compiled(rules, &object, old.as_ref())
     {
         found.extend(errors.into_vec().into_iter().map(|error| format!("{}: {}", error.field_path, error.message)));
     }
