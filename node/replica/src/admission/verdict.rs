@@ -200,7 +200,9 @@ impl Verdict {
             let same = limits.iter().find(|(policy, it)| (*policy, &*it.name, it.capacity(), it.window_ns) == stored);
             same.map(|(_, limit)| limit.clone())
         };
-        let is_unmatched = labels.is_empty() && matched.charges.is_empty();
+        // The first answer has hits only if a policy matched then. For a request of 0 hits, the present match must do.
+        let is_unmatched =
+            labels.is_empty() && attempted.hits == 0 && matched.charges.first().is_none_or(|charge| charge.hits != 0);
         let labels = labels.iter().map(|label| (label.clone(), present(label))).collect();
         Self {
             revision: attempted.revision,
