@@ -33,6 +33,17 @@ async fn reset(cluster: &Cluster, host: usize, policy: &str, needs_lockout: bool
     cluster.node(host).node.limiter().reset_policy(&request(1), selector, DEADLINE).await.unwrap()
 }
 
+/// Begins a request at the follower, which reaches the leader only after `faster` has ended.
+async fn overtaken<T>(cluster: &Cluster, request: impl Future<Output = T>, faster: impl Future<Output = ()>) -> T {
+    let network = cluster.world().network();
+    network.cut(FOLLOWER, LEADER);
+    let (result, ()) = join!(request, async {
+        faster.await;
+        network.reconnect(FOLLOWER, LEADER);
+    });
+    result
+}
+
 #[test]
 fn blocked_client_writes_nothing_but_its_admitted_id_is_repeated() {
     with_policies(&[logins()], async |cluster| {
@@ -59,11 +70,11 @@ fn denial_read_from_the_leader_is_committed_if_it_starts_a_block() {
         decide(cluster, LEADER, 2).await;
         decide(cluster, LEADER, 1).await;
         sleep_ms(200).await;
-        cluster.world().network().slow_down(FOLLOWER, LEADER, Duration::from_millis(200));
-        let (denial, ()) = join!(decide(cluster, FOLLOWER, 1), async {
+        let denial = overtaken(cluster, decide(cluster, FOLLOWER, 1), async {
             reset(cluster, LEADER, "logins", true).await.unwrap();
             assert!(decide(cluster, LEADER, 2).await.admitted);
-        });
+        })
+        .await;
         assert!(is_blocked(&denial) && is_blocked(&decide(cluster, LEADER, 0).await));
     });
 }
@@ -106,11 +117,10 @@ fn counter_for_everybody_is_reset_only_by_its_name() {
 fn reset_is_judged_by_the_policy_that_overtakes_it() {
     with_policies(&[logins()], async |cluster| {
         decide(cluster, FOLLOWER, 2).await;
-        cluster.world().network().slow_down(FOLLOWER, LEADER, Duration::from_millis(100));
         for (policies, refusal, left) in
             [([without_lockout()], Some(ResetRefusal::NoLockout), 0), ([logins()], None, 2)]
         {
-            let (result, ()) = join!(reset(cluster, FOLLOWER, "logins", true), put(cluster, &policies));
+            let result = overtaken(cluster, reset(cluster, FOLLOWER, "logins", true), put(cluster, &policies)).await;
             assert_eq!(result.err(), refusal);
             assert_eq!(decide(cluster, LEADER, 0).await.limits().next().unwrap().remaining, left);
         }
