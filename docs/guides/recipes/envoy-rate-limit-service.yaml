@@ -31,6 +31,8 @@ static_resources:
                   rate_limits:
                   - actions:
                     - request_headers: {header_name: x-client-id, descriptor_key: client_id}
+                    # For policies with a path template:
+                    # - request_headers: {header_name: ":path", descriptor_key: path}
           http_filters:
           # Answers preflights, which are not counted and so must not reach the backend. Lets scripts read a denial.
           - name: envoy.filters.http.cors

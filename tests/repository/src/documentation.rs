@@ -119,7 +119,7 @@ fn guides_show_parts_of_their_recipes() {
         .unwrap()
         .map(|entry| unindented(&read_to_string(entry.unwrap().path()).unwrap()))
         .collect();
-    for (page, language, count) in [("envoy", "yaml", 5), ("nginx-and-traefik", "nginx", 1)] {
+    for (page, language, count) in [("envoy", "yaml", 6), ("nginx-and-traefik", "nginx", 1)] {
         let text = repository_text(&format!("docs/guides/{page}.md"));
         let fence = format!("```{language}\n");
         let blocks = text.split(&fence).skip(1).filter_map(|rest| rest.split("```").next());
