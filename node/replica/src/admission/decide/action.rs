@@ -2,7 +2,7 @@
 
 use quorate_limits::{Attempt, Command, EncodedCommands, Matched, ReservationCommand, TooLarge};
 
-use super::resets::ResetScope;
+use super::reset_scope::ResetScope;
 use crate::admission::{Consistency, REQUEST_BYTES_MAX};
 
 #[derive(Clone, Copy)]

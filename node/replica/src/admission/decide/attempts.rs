@@ -12,6 +12,7 @@ use quorate_limits::{
 use quorate_node_platform::Platform;
 
 use super::action::{Action, Operation, Patience};
+use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::Evaluated;
 use super::waiting::Waiter;
 use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict, nanos};
@@ -38,20 +39,6 @@ pub struct Reservation {
     /// Who can renew it together with others, and with locks.
     pub owner: Option<Arc<str>>,
 }
-
-/// The verdict of an attempt.
-#[derive(Clone, Debug)]
-pub struct AttemptVerdict {
-    pub verdict: Verdict,
-    /// The hits that were charged.
-    pub hits: i64,
-    /// The reservation, and its time from the moment at which the client sent the request.
-    pub reservation: Option<(ReservationId, Duration)>,
-    pub(super) is_queued: bool,
-}
-
-/// The inner error is an outcome that is no verdict.
-pub type AttemptResult = Result<Result<AttemptVerdict, ReservationOutcome>, Unavailable>;
 
 impl<P: Platform> Limiter<P> {
     /// Up to `max` reservations that are in force as far as this node knows, from the next one that ends.

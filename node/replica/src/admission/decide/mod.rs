@@ -2,6 +2,7 @@
 
 mod action;
 mod adjustments;
+mod attempt_verdict;
 mod attempts;
 mod combined;
 mod evaluation;
@@ -11,6 +12,7 @@ mod refunds;
 mod rematch;
 mod reports;
 mod reserved;
+mod reset_scope;
 mod resets;
 mod round;
 mod sending;
@@ -26,11 +28,13 @@ use quorate_node_platform::Platform;
 
 use self::action::{Action, Operation, Patience};
 pub use self::adjustments::AdjustRequest;
-pub use self::attempts::{AttemptOptions, AttemptResult, AttemptVerdict, Reservation};
+pub use self::attempt_verdict::{AttemptResult, AttemptVerdict};
+pub use self::attempts::{AttemptOptions, Reservation};
 pub use self::combined::CombinedCheck;
 use self::local::lease_id;
 pub use self::reports::ReportVerdict;
-pub use self::resets::{LimitName, PolicySelector, ResetLimits, ResetRefusal};
+pub use self::reset_scope::PolicySelector;
+pub use self::resets::{LimitName, ResetLimits, ResetRefusal};
 use self::round::{Deadline, Evaluated, Evaluation, Round};
 use super::usage::LastPolicy;
 use super::{Consistency, Limiter, Unavailable, Verdict};

@@ -9,7 +9,7 @@ use quorate_node_platform::{Instant, Platform};
 
 use super::action::{Action, Operation, Patience, Refund};
 use super::refunds::may_charge_accounts;
-use super::resets::ResetScope;
+use super::reset_scope::ResetScope;
 use super::undecided::fails_open;
 use crate::admission::outage::open_deadline;
 use crate::admission::pipeline::Outcomes;

@@ -15,8 +15,8 @@ use quorate_node_platform::{Instant, Platform};
 use tokio::sync::Notify;
 
 use super::action::{Action, Operation, Patience};
+use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::{Deadline, Evaluated, Round};
-use super::{AttemptResult, AttemptVerdict};
 use crate::admission::verdict::queue_keys;
 use crate::admission::wait::{Awaited, Queue, QueuePosition, WaitingClient};
 use crate::admission::{Consistency, LimitReport, Limiter, Unavailable, UnavailableReason, Verdict, nanos};
