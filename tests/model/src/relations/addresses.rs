@@ -2,6 +2,7 @@
 
 use quorate_limits::{AddressKey, KeyMatch, ValueMatch};
 
+use super::Difference;
 use super::answer::Answer;
 use super::cluster::Cluster;
 use super::step::Step;
@@ -29,6 +30,13 @@ pub fn restrict(step: &mut Step) {
         let clients = CLIENTS.into_iter().filter(|client| condition.holds(Some(client)));
         *positive = ValueMatch::Cidr(clients.chain(["fd00::/8"]).map(|it| it.parse().unwrap()).collect());
     }
+}
+
+/// Whether only the second run has opened an account, and has charged nothing to it. Accounts remember an address as it was
+/// spelt. So after a rename, a request without a charge opens one to store another spelling.
+pub fn is_unused_account(difference: &Difference) -> bool {
+    let rows = difference.text.split_once("differ\n  first run:  \n  second run: ");
+    rows.is_some_and(|(_, rows)| rows.split("; ").all(|row| row.contains(": 0 + 0 of ")))
 }
 
 pub fn perform(cluster: &mut Cluster, step: &Step) -> Answer {

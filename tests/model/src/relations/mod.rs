@@ -67,6 +67,7 @@ impl Relation {
                     addresses::restrict(&mut line.step);
                 }
                 comparison::difference(&history, level, addresses::perform)
+                    .filter(|it| !addresses::is_unused_account(it))
             }
             Self::Recovery => recovery::difference(history, level),
             Self::Memory => memory::difference(history, level),
