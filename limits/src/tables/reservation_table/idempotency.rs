@@ -5,17 +5,42 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::time::ClusterTime;
-use crate::log::outcome::{Attempted, LimitLabel, Repeated, ReservationOutcome};
+use crate::log::command::ReservationId;
+use crate::log::outcome::{Attempted, Decision, LimitLabel, LimitState, Repeated, ReservationOutcome};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct IdempotencyRecord {
     pub fingerprint: u128,
-    pub attempted: Attempted,
+    pub attempted: KeptAnswer,
     pub until: ClusterTime,
     /// One for each limit in `attempted`. `None` for a record from below
     /// [`EXACT_COMBINATIONS`](crate::base::level::EXACT_COMBINATIONS). Snapshots store it separately.
     #[serde(skip)]
     pub labels: Option<Arc<[LimitLabel]>>,
+}
+
+/// An [`Attempted`] with the same encoding, but without spare room for limits. Released levels have fixed what a record may weigh.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeptAnswer {
+    revision: u64,
+    admitted: bool,
+    pub limits: Box<[LimitState]>,
+    hits: i64,
+    pub reservation: Option<(ReservationId, u64)>,
+    is_queued: bool,
+}
+
+impl From<Attempted> for KeptAnswer {
+    fn from(Attempted { revision, decision, hits, reservation, is_queued }: Attempted) -> Self {
+        Self {
+            revision,
+            admitted: decision.admitted,
+            limits: decision.limits.as_slice().into(),
+            hits,
+            reservation,
+            is_queued,
+        }
+    }
 }
 
 impl IdempotencyRecord {
@@ -28,7 +53,9 @@ impl IdempotencyRecord {
         if reservation.is_none() && self.attempted.reservation.is_some() {
             return ReservationOutcome::Ended;
         }
-        let attempted = Attempted { reservation, ..self.attempted.clone() };
+        let KeptAnswer { revision, admitted, ref limits, hits, is_queued, .. } = self.attempted;
+        let decision = Decision { admitted, limits: limits.iter().copied().collect() };
+        let attempted = Attempted { revision, decision, hits, reservation, is_queued };
         match self.labels.clone() {
             Some(labels) => ReservationOutcome::Repeated(Box::new(Repeated { attempted, labels })),
             None => ReservationOutcome::Attempted(attempted),

@@ -22,7 +22,7 @@ pub fn reservation_bytes(reservation: &Reservation) -> u64 {
 }
 
 pub fn record_bytes(record: &IdempotencyRecord) -> u64 {
-    RECORD_BYTES + record.attempted.decision.limits.len() as u64 * 32
+    RECORD_BYTES + record.attempted.limits.len() as u64 * 32
 }
 
 /// When the slots of a reservation become free that is made or renewed now: up to a 32nd of its time after its end.

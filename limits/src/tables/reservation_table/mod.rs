@@ -164,7 +164,10 @@ impl ReservationTable {
         let until = reservation.map_or(now.after(KEPT_NS), |reservation| reservation.forgotten_at());
         // The time of an earlier one can be over, although it is not forgotten yet.
         self.remove_record(key.id);
-        self.insert_record(key.id, IdempotencyRecord { fingerprint: key.fingerprint, attempted, until, labels });
+        self.insert_record(
+            key.id,
+            IdempotencyRecord { fingerprint: key.fingerprint, attempted: attempted.into(), until, labels },
+        );
     }
 
     /// Keeps a reservation in force for `ttl_ns`. Its cost does not depend on the charges.
