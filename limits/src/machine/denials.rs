@@ -1,5 +1,7 @@
 //! What a node wants to know about a denial: whether it may repeat it without the log, and whether it may end soon.
 
+use std::collections::BTreeMap;
+
 use super::StateMachine;
 use crate::base::time::ClusterTime;
 use crate::log::command::Charge;
@@ -31,6 +33,7 @@ impl StateMachine {
         let (reserved, all) = (&self.state.reservations.charges, context.states(charges));
         let mut states = all.iter();
         let mut fit = Vec::new();
+        let mut sums = BTreeMap::<_, u64>::new();
         for (charge, row) in charges.iter().filter_map(|charge| Some((charge, self.state.table.row(charge.policy)?))) {
             for ((at, (limit, id)), state) in context.limits_of(row, charge).enumerate().zip(&mut states) {
                 let kept = || reserved.kept_in(id, charge.policy, ClusterTime(0));
@@ -47,13 +50,33 @@ impl StateMachine {
                     Total::OfWindow { used } => limit.capacity().saturating_sub(used.saturating_sub(kept())),
                     Total::Unknown => state.remaining.saturating_add(kept()).min(limit.capacity()),
                 };
+                // Several descriptors may share a counter.
+                let sum = sums.entry(id).or_default();
+                if !charge.repeats_cost(&limit) || !matches!(state.total, Total::OfAccount { .. }) {
+                    *sum = sum.saturating_add_signed(charge.amount(&limit, at));
+                }
                 let wanted = match row.policy.options.overdraft {
                     Overdraft::Allow => 1,
-                    Overdraft::Deny => charge.amount(&limit, at).unsigned_abs().max(1),
+                    Overdraft::Deny => (*sum).max(1),
                 };
                 fit.push(wanted <= left && state.blocked_seconds == 0);
             }
         }
         fit
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{World, client, policy, request};
+
+    #[test]
+    fn descriptors_that_share_a_counter_must_fit_together() {
+        let mut world = World::new(vec![policy("ten")]);
+        assert!(world.admits(&client("bob", 9)));
+        let twice = request(1, &[&[("client_id", "bob")], &[("client_id", "bob")]]);
+        let charges = world.machine.rules().match_request(&twice).charges;
+        assert_eq!(world.machine.fit_without_reservations(ClusterTime(world.now), &charges), [true, false]);
     }
 }
