@@ -20,8 +20,5 @@ echo "== waiting for the build of the other tests"
 wait "$meanwhile" || status=$?
 
 echo "== testing the other units and properties"
-# Cargo cannot leave out a test program, so a runner skips those of the other commands.
-others="${model_tests[*]} ${model_packages[*]//-/_} ${node_packages[*]//-/_}"
-runner="[[ ' $others ' == *\" \$(basename \"\${0%-*}\") \"* ]] || exec \"\$0\" \"\$@\""
-"$cargo" test --locked --workspace --no-fail-fast --config "target.'cfg(all())'.runner=['bash', '-c', '''$runner''']" || status=$?
+run_workspace_tests except "${model_tests[@]}" "${node_packages[@]//-/_}" || status=$?
 exit "$status"

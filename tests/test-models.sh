@@ -6,8 +6,4 @@ source "$(dirname "$0")/common.sh"
 # shellcheck source=units.sh
 source tests/units.sh
 
-status=0
-# Nothing of quorate-system-tests is built. With it, each library has the same features as with `--workspace`.
-"$cargo" test --locked --no-fail-fast "${model_packages[@]/#/--package=}" --package quorate-system-tests --lib || status=$?
-"$cargo" test --locked --workspace --no-fail-fast "${model_tests[@]/#/--test=}" || status=$?
-exit "$status"
+run_workspace_tests only "${model_tests[@]}"

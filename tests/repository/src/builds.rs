@@ -21,11 +21,9 @@ fn packages(selection: &str) -> BTreeSet<String> {
 #[test]
 fn programs_and_all_tests_share_their_libraries() {
     let all = packages("--workspace");
-    for selection in [
-        "--workspace --edges no-dev",
-        r#""${node_packages[@]/#/--package=}" --package quorate-system-tests"#,
-        r#""${model_packages[@]/#/--package=}" --package quorate-system-tests"#,
-    ] {
+    for selection in
+        ["--workspace --edges no-dev", r#""${node_packages[@]/#/--package=}" --package quorate-system-tests"#]
+    {
         assert_eq!(&packages(selection) - &all, BTreeSet::new(), "{selection}");
     }
 }

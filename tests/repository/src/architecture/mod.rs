@@ -27,11 +27,12 @@ pub fn layers(page: &str, name: &str) -> Result<Layers, String> {
 
 /// Everything in the sources below `src` that contradicts the layers, one message each.
 pub fn violations(src: &Path, layers: &Layers) -> Vec<String> {
-    let uses = uses(src);
+    let modules = source::parse(src);
+    let uses = uses(&modules);
     let mut found = unlisted(&uses, layers);
     found.extend(upward(&uses, layers));
     found.extend(cycles(&uses));
-    let strays = implementations(src).into_iter().filter(|(module, (home, _))| module.first() != home.first());
+    let strays = implementations(&modules).into_iter().filter(|(module, (home, _))| module.first() != home.first());
     found
         .extend(strays.map(|(module, (home, name))| {
             format!("{} adds methods to {name} of {}", module.join("/"), home.join("/"))

@@ -13,7 +13,7 @@ pub type Name = Vec<String>;
 
 /// What a source file mentions.
 #[derive(Default)]
-struct Module {
+pub struct Module {
     /// The imports: the name under which each is known here, its path, and whether it is exported.
     imports: Vec<(String, Name, bool)>,
     /// The paths in all other code.
@@ -43,10 +43,8 @@ impl Module {
 }
 
 /// The modules that give methods to a type, each with that type.
-pub fn implementations(src: &Path) -> BTreeSet<(Name, TypeName)> {
-    let mut modules = BTreeMap::new();
-    load(src, &Vec::new(), &mut modules);
-    definitions(&modules).into_iter().map(|((of, _), module)| (module, of)).collect()
+pub fn implementations(modules: &BTreeMap<Name, Module>) -> BTreeSet<(Name, TypeName)> {
+    definitions(modules).into_iter().map(|((of, _), module)| (module, of)).collect()
 }
 
 /// The module that defines each method of each type.
@@ -61,23 +59,27 @@ fn definitions(modules: &BTreeMap<Name, Module>) -> BTreeMap<(TypeName, String),
 }
 
 /// For each module, the modules of the same crate that it uses, each with the path that shows it.
-pub fn uses(src: &Path) -> BTreeMap<Name, BTreeMap<Name, String>> {
-    let mut modules = BTreeMap::new();
-    load(src, &Vec::new(), &mut modules);
-    let definitions = definitions(&modules);
+pub fn uses(modules: &BTreeMap<Name, Module>) -> BTreeMap<Name, BTreeMap<Name, String>> {
+    let definitions = definitions(modules);
     let used = |(name, module): (&Name, &Module)| {
         let firsts: BTreeSet<&String> = module.paths.iter().filter_map(|path| path.first()).collect();
         // An export alone uses nothing: a module that imports the name uses the module in which it is defined.
         let imports = module.imports.iter().filter(|(known, _, exported)| !exported || firsts.contains(known));
         let paths = imports.map(|(_, path, _)| path).chain(module.paths.iter().filter(|path| path.len() > 1));
-        let targets = paths.filter_map(|path| Some((defined_in(&modules, name, path)?, path.join("::"))));
+        let targets = paths.filter_map(|path| Some((defined_in(modules, name, path)?, path.join("::"))));
         let called = module.calls.iter().filter_map(|(path, method)| {
-            let of = module.type_of(&modules, name, path)?;
+            let of = module.type_of(modules, name, path)?;
             Some((definitions.get(&(of.clone(), method.clone()))?.clone(), format!("{}::{method}", of.1)))
         });
         (name.clone(), targets.chain(called).filter(|(target, _)| !target.is_empty() && target != name).collect())
     };
     modules.iter().filter(|(name, _)| !name.is_empty()).map(used).collect()
+}
+
+pub fn parse(src: &Path) -> BTreeMap<Name, Module> {
+    let mut modules = BTreeMap::new();
+    load(src, &Vec::new(), &mut modules);
+    modules
 }
 
 fn load(folder: &Path, at: &Name, modules: &mut BTreeMap<Name, Module>) {
