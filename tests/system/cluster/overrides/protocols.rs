@@ -57,7 +57,8 @@ async fn overridden_calendar_limit_is_shared_and_reported_by_all_protocols() {
         assert_is_until_end(status.duration_until_reset.unwrap().seconds.unsigned_abs());
     }
     let denied = ask_all(node, "acme").await;
-    for response in &denied {
+    assert_eq!((denied[3].status, denied[3].header("retry-after")), (429, "5"), "the open reservation may be refunded");
+    for response in &denied[..3] {
         assert_eq!(response.status, 429);
         assert_is_until_end(response.header("retry-after").parse().unwrap());
     }
