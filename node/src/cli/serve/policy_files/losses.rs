@@ -84,7 +84,7 @@ fn namesake<'a>(limit: &Limit, limits: &'a [Limit]) -> Option<&'a Limit> {
 fn is_stricter(limit: &Limit, policy: &Policy) -> bool {
     namesake(limit, &policy.limits).is_some_and(|own| {
         let has_less_burst = own.algorithm == Algorithm::TokenBucket && limit.burst < own.burst;
-        !limit.soft && (own.soft || limit.limit < own.limit || has_less_burst)
+        !limit.soft && (own.soft || limit.limit < own.limit || limit.window_ns > own.window_ns || has_less_burst)
     })
 }
 
@@ -127,6 +127,7 @@ mod tests {
         let object = |values: &str| {
             parse("QuotaOverride", &format!("policyRef: {{name: x}}, {BOB}, {values}")).overrides.remove(0)
         };
+        assert!(of_policy(&inline("limits: [{name: a, window: 1h}]"), Some(&plain)).is_some());
         let lower = "limits: [{name: a, limit: 1}]";
         let higher = "limits: [{name: a, limit: 20}]";
         for (before, after, is_lost) in [
