@@ -64,6 +64,15 @@ spec:
                 items:
                   description: Values that replace those of the policy's limit with the same name. At least one is required.
                   properties:
+                    blockFor:
+                      description: 'Always refused: only the policy''s own limit has it.'
+                      maxLength: 40
+                      nullable: true
+                      pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: blockFor cannot be changed by an override; set it in the policy's limit, or write a separate policy
+                        rule: 'false'
                     burst:
                       description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
                       format: int64
@@ -79,6 +88,7 @@ spec:
                       nullable: true
                       type: integer
                     name:
+                      default: default
                       description: The name of one of the policy's limits.
                       maxLength: 63
                       minLength: 1
@@ -110,12 +120,10 @@ spec:
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                       type: string
-                  required:
-                  - name
                   type: object
                   x-kubernetes-validations:
                   - message: changes nothing; give limit, burst, timeZone, startsOn or soft
-                    rule: has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft) || has(self.window)
+                    rule: has(self.limit) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft) || has(self.window) || has(self.blockFor)
                   - fieldPath: .window
                     message: cannot be changed by a QuotaOverride, because open reservations would be settled in the wrong window; change limit instead, or use an inline override in the policy
                     rule: '!has(self.window)'
@@ -131,7 +139,9 @@ spec:
               match:
                 description: Conditions that must all hold within the descriptor that matched the policy. At least one must be without `not`.
                 items:
-                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
+                  description: |-
+                    A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
+                    and `any`.
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -186,14 +196,22 @@ spec:
                       minLength: 1
                       nullable: true
                       type: string
+                    template:
+                      description: |-
+                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
+                        final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
+                        feature level 6.
+                      maxLength: 256
+                      nullable: true
+                      type: string
                   required:
                   - key
                   type: object
                   x-kubernetes-validations:
-                  - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
-                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
-                  - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
-                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
+                  - message: 'has no value; give one of exact, in, prefix, suffix, cidr, template or any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.template) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                  - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr, template and any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.template) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
                   - fieldPath: .key
                     message: key has more than 256 bytes
                     rule: bytes(self.key).size() <= 256
@@ -214,6 +232,8 @@ spec:
                   rule: self.all(m, self.exists_one(n, n == m))
                 - message: an entry of cidr is not a valid network; write it like 10.0.0.0/8 or fd00::/8
                   rule: self.all(m, !has(m.cidr) || m.cidr.all(c, isCIDR(c) || isIP(c)))
+                - message: template is not valid in an override, because some spellings of other paths would escape the limit; write a separate policy with this template
+                  rule: self.all(m, !has(m.template))
                 - message: 'has only conditions with not: true; add one that selects the clients'
                   rule: size(self) == 0 || self.exists(m, !has(m.not) || !m.not)
               policyRef:

@@ -146,18 +146,21 @@ spec:
               countBy:
                 default:
                 - client_id
-                description: The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match.
+                description: |-
+                  The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match.
+                  An empty list makes one counter for all requests, and needs feature level 6.
                 items:
                   maxLength: 256
                   minLength: 1
                   type: string
                 maxItems: 8
-                minItems: 1
                 type: array
-                x-kubernetes-list-type: set
+                x-kubernetes-list-type: atomic
                 x-kubernetes-validations:
                 - message: a key has more than 256 bytes
                   rule: self.all(key, bytes(key).size() <= 256)
+                - message: a key is a duplicate; name each key once
+                  rule: self.all(key, self.exists_one(other, other == key))
               domain:
                 default: default
                 description: The domain whose requests the policy counts.
@@ -193,6 +196,7 @@ spec:
                   description: One named limit.
                   properties:
                     algorithm:
+                      default: SlidingWindow
                       description: |-
                         How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
                         any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
@@ -205,6 +209,17 @@ spec:
                       - CalendarWindow
                       - Balance
                       type: string
+                    blockFor:
+                      description: |-
+                        A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`,
+                        `SlidingWindow` and `TokenBucket`. Needs feature level 6.
+                      maxLength: 40
+                      nullable: true
+                      pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                      type: string
+                      x-kubernetes-validations:
+                      - message: is too long; give at most 8784h (366 days)
+                        rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 52 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 366 : self.matches(''[dw]'') ? true : duration(self) >= duration(''0s'') && duration(self) <= duration(''8784h'')'
                     burst:
                       description: The capacity of a `TokenBucket` in hits. Defaults to `limit`.
                       format: int64
@@ -232,6 +247,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     name:
+                      default: default
                       description: Unique within the policy; lower case letters, digits and dashes.
                       maxLength: 63
                       minLength: 1
@@ -296,14 +312,12 @@ spec:
                       - message: is out of bounds; give 1ms to 8784h (366 days)
                         rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 52 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 366 : self.matches(''[dw]'') ? true : duration(self) >= duration(''1ms'') && duration(self) <= duration(''8784h'')'
                   required:
-                  - algorithm
                   - limit
-                  - name
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .window
                     message: window is missing; give the time within which the limit counts
-                    rule: has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow' || self.algorithm == 'Balance'
+                    rule: has(self.window) || self.algorithm == 'Concurrency' || self.algorithm == 'CalendarWindow' || self.algorithm == 'Balance' || has(self.period) || has(self.holdTimeout)
                   - fieldPath: .window
                     message: window is not valid for Concurrency; give holdTimeout
                     rule: '!has(self.window) || self.algorithm != ''Concurrency'''
@@ -311,10 +325,10 @@ spec:
                     message: holdTimeout is missing; give the longest time of a reservation that is not renewed
                     rule: has(self.holdTimeout) || self.algorithm != 'Concurrency'
                   - fieldPath: .holdTimeout
-                    message: holdTimeout is only valid for Concurrency; leave it out of other limits
+                    message: 'holdTimeout is only valid for Concurrency; write algorithm: Concurrency, or leave it out'
                     rule: '!has(self.holdTimeout) || self.algorithm == ''Concurrency'''
                   - fieldPath: .burst
-                    message: burst is only valid for TokenBucket; leave it out of other limits
+                    message: 'burst is only valid for TokenBucket; write algorithm: TokenBucket, or leave it out'
                     rule: '!has(self.burst) || self.algorithm == ''TokenBucket'''
                   - fieldPath: .burst
                     message: a burst of 0 would admit nothing; give at least 1, or set limit to 0 to deny everything
@@ -325,7 +339,7 @@ spec:
                   - fieldPath: .period
                     message: period is missing; give Minute, Hour, Day, Week, Month or Year
                     rule: has(self.period) || self.algorithm != 'CalendarWindow'
-                  - message: period, timeZone and startsOn are only valid for CalendarWindow; leave them out of other limits
+                  - message: 'period, timeZone and startsOn are only valid for CalendarWindow; write algorithm: CalendarWindow, or leave them out'
                     rule: self.algorithm == 'CalendarWindow' || !(has(self.period) || has(self.timeZone) || has(self.startsOn))
                   - fieldPath: .startsOn
                     message: startsOn is only valid for the periods Week and Month; leave it out
@@ -348,6 +362,15 @@ spec:
                   - fieldPath: .soft
                     message: a limit with overflowTo cannot be soft; make its Balance soft, so that what exceeds the credit is overage
                     rule: '!has(self.overflowTo) || !has(self.soft) || !self.soft'
+                  - fieldPath: .blockFor
+                    message: blockFor is only valid for FixedWindow, SlidingWindow and TokenBucket; change the algorithm, or remove blockFor
+                    rule: '!has(self.blockFor) || self.algorithm in [''FixedWindow'', ''SlidingWindow'', ''TokenBucket'']'
+                  - fieldPath: .blockFor
+                    message: blockFor cannot be combined with unit; move blockFor to a limit that counts hits
+                    rule: '!has(self.blockFor) || !has(self.unit)'
+                  - fieldPath: .blockFor
+                    message: blockFor is shorter than window; raise blockFor, or shorten window
+                    rule: '!has(self.blockFor) || !has(self.window) || (self.blockFor.matches(''[dw]'') || self.window.matches(''[dw]'') ? self.blockFor.matches(''[dw].|[hms].*[dw]'') || self.window.matches(''[dw].|[hms].*[dw]'') || (self.blockFor.endsWith(''w'') ? int(self.blockFor.replace(''w'', '''')) * 604800 : self.blockFor.endsWith(''d'') ? int(self.blockFor.replace(''d'', '''')) * 86400 : duration(self.blockFor).getSeconds()) >= (self.window.endsWith(''w'') ? int(self.window.replace(''w'', '''')) * 604800 : self.window.endsWith(''d'') ? int(self.window.replace(''d'', '''')) * 86400 : duration(self.window).getSeconds()) : duration(self.blockFor) >= duration(self.window))'
                 maxItems: 16
                 minItems: 1
                 type: array
@@ -359,7 +382,9 @@ spec:
                   Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the
                   domain that has the `countBy` keys.
                 items:
-                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
+                  description: |-
+                    A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
+                    and `any`.
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -414,14 +439,22 @@ spec:
                       minLength: 1
                       nullable: true
                       type: string
+                    template:
+                      description: |-
+                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
+                        final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
+                        feature level 6.
+                      maxLength: 256
+                      nullable: true
+                      type: string
                   required:
                   - key
                   type: object
                   x-kubernetes-validations:
-                  - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
-                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
-                  - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
-                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
+                  - message: 'has no value; give one of exact, in, prefix, suffix, cidr, template or any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.template) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                  - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr, template and any: true'
+                    rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.template) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
                   - fieldPath: .key
                     message: key has more than 256 bytes
                     rule: bytes(self.key).size() <= 256
@@ -477,6 +510,15 @@ spec:
                       items:
                         description: Values that replace those of the limit with the same name. At least one is required.
                         properties:
+                          blockFor:
+                            description: 'Always refused: only the policy''s own limit has it.'
+                            maxLength: 40
+                            nullable: true
+                            pattern: ^([0-9]+(w|d|h|m|s|ms))+$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: blockFor cannot be changed by an override; set it in the policy's limit, or write a separate policy
+                              rule: 'false'
                           burst:
                             description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
                             format: int64
@@ -492,6 +534,7 @@ spec:
                             nullable: true
                             type: integer
                           name:
+                            default: default
                             description: The name of one of the policy's limits.
                             maxLength: 63
                             minLength: 1
@@ -525,12 +568,10 @@ spec:
                             x-kubernetes-validations:
                             - message: is out of bounds; give 1ms to 8784h (366 days)
                               rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 52 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 366 : self.matches(''[dw]'') ? true : duration(self) >= duration(''1ms'') && duration(self) <= duration(''8784h'')'
-                        required:
-                        - name
                         type: object
                         x-kubernetes-validations:
                         - message: changes nothing; give limit, window, burst, timeZone, startsOn or soft
-                          rule: has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft)
+                          rule: has(self.limit) || has(self.window) || has(self.burst) || has(self.timeZone) || has(self.startsOn) || has(self.soft) || has(self.blockFor)
                       maxItems: 16
                       minItems: 1
                       type: array
@@ -540,7 +581,9 @@ spec:
                     match:
                       description: Conditions that must all hold within the descriptor that matched the policy.
                       items:
-                        description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr` and `any`.'
+                        description: |-
+                          A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
+                          and `any`.
                         properties:
                           any:
                             description: '`true` matches every value.'
@@ -595,14 +638,22 @@ spec:
                             minLength: 1
                             nullable: true
                             type: string
+                          template:
+                            description: |-
+                              The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
+                              final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
+                              feature level 6.
+                            maxLength: 256
+                            nullable: true
+                            type: string
                         required:
                         - key
                         type: object
                         x-kubernetes-validations:
-                        - message: 'has no value; give one of exact, in, prefix, suffix, cidr or any: true'
-                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
-                        - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr and any: true'
-                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
+                        - message: 'has no value; give one of exact, in, prefix, suffix, cidr, template or any: true'
+                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.template) ? 1 : 0) + (has(self.any) ? 1 : 0) > 0'
+                        - message: 'has more than one value; give only one of exact, in, prefix, suffix, cidr, template and any: true'
+                          rule: '(has(self.exact) ? 1 : 0) + (has(self.__in__) ? 1 : 0) + (has(self.prefix) ? 1 : 0) + (has(self.suffix) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.template) ? 1 : 0) + (has(self.any) ? 1 : 0) < 2'
                         - fieldPath: .key
                           message: key has more than 256 bytes
                           rule: bytes(self.key).size() <= 256
@@ -621,6 +672,8 @@ spec:
                       x-kubernetes-validations:
                       - message: an entry is a duplicate; remove one of them
                         rule: self.all(m, self.exists_one(n, n == m))
+                      - message: template is not valid in an override, because some spellings of other paths would escape the limit; write a separate policy with this template
+                        rule: self.all(m, !has(m.template))
                     priority:
                       description: |-
                         Of the overrides that match a request, those with the highest priority come first, however specific the others
@@ -708,6 +761,51 @@ spec:
             - fieldPath: .consistency
               message: Leased cannot be combined with unit, soft or accounts, because a lost lease counts as used; use Exact
               rule: '!has(self.consistency) || self.consistency != ''Leased'' || !(has(self.accounts) || self.limits.exists(b, has(b.unit) || (has(b.soft) && b.soft)) || (has(self.overrides) && self.overrides.exists(o, has(o.limits) && o.limits.exists(l, has(l.soft) && l.soft))))'
+            - fieldPath: .countBy
+              message: 'countBy: [] cannot be combined with accounts, because an account belongs to a client; name a key in countBy, or remove accounts'
+              rule: '!has(self.accounts) || size(self.countBy) > 0'
+            - fieldPath: .limits
+              message: two limits have the name default, which a limit without a name gets; give each limit its own name
+              rule: size(self.limits.filter(l, l.name == 'default')) < 2
+            - fieldPath: .limits
+              message: 'blockFor cannot be combined with consistency: Leased, because a lease would admit a blocked client; use Exact'
+              rule: '!(has(self.consistency) && self.consistency == ''Leased'') || self.limits.all(l, !has(l.blockFor))'
+            - fieldPath: .limits
+              message: 'blockFor cannot be combined with overdraft: Allow, which admits more than the limit; use Deny'
+              rule: '!(has(self.overdraft) && self.overdraft == ''Allow'') || self.limits.all(l, !has(l.blockFor))'
+            - fieldPath: .limits
+              message: 'blockFor cannot be combined with countBy: [], because one client would block everybody; name a key in countBy, or remove blockFor'
+              rule: '!(size(self.countBy) == 0) || self.limits.all(l, !has(l.blockFor))'
+            - fieldPath: .limits
+              message: blockFor cannot be combined with accounts; move that limit to a policy without accounts
+              rule: '!(has(self.accounts)) || self.limits.all(l, !has(l.blockFor))'
+            - fieldPath: .match
+              message: template cannot be combined with not, because some spellings of other paths would escape the limit; negate exact or prefix instead
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || !has(m.not) || !m.not)'
+            - fieldPath: .match
+              message: the key of a template cannot be in countBy, because each spelling of a path would get its own counter; remove it from countBy
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || !(m.key in self.countBy))'
+            - fieldPath: .match
+              message: template cannot be combined with accounts; use exact or prefix, or a policy without accounts
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || !has(self.accounts))'
+            - fieldPath: .match
+              message: a template must start with /, as in /users/{id}/export
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || m.template.startsWith(''/''))'
+            - fieldPath: .match
+              message: a template has more than 256 bytes; replace segments by * or a final **
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || bytes(m.template).size() <= 256)'
+            - fieldPath: .match
+              message: 'a template must not contain ? or #; remove the query and the fragment, which templates ignore'
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || !m.template.matches(''[?#]''))'
+            - fieldPath: .match
+              message: a template must not contain %; write the character itself, because paths are decoded
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || !m.template.contains(''%''))'
+            - fieldPath: .match
+              message: a template has a segment that starts with a colon; write {id} instead of :id
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || !m.template.contains(''/:''))'
+            - fieldPath: .match
+              message: a template uses * or braces wrongly; write {name} or * for one whole segment, and ** only as the last segment
+              rule: '!has(self.match) || self.match.all(m, !has(m.template) || m.template.matches(''^[^/]*(/([^/*{}]*|[*]|[{][-_A-Za-z0-9]+[}]))*(/[*][*]/*)?$''))'
           status:
             default:
               observedGeneration: -1
