@@ -73,8 +73,10 @@ func (a *answer) isDecision() bool {
 // isLimitOfCluster reports whether the error is about what the cluster can store or do. Such a
 // cluster still decides other requests.
 func (a *answer) isLimitOfCluster() bool {
-	return a.isFull() || a.code() == "older_members"
+	return a.isFull() || a.needsNewerMembers()
 }
+
+func (a *answer) needsNewerMembers() bool { return a.code() == "older_members" }
 
 // isFull reports whether nothing was changed for a lack of space, which every node would report.
 func (a *answer) isFull() bool {

@@ -38,6 +38,8 @@ func (c *call) canFailOpen() bool {
 // waitsForQuota reports whether it is a check or a reservation that may wait for its turn.
 func (c *call) waitsForQuota() bool { return c.wait > 0 && c.canFailOpen() }
 
+func (c *call) isWaitingCheck() bool { return c.wait > 0 && c.operation == OperationCheck }
+
 // attempts is a call in progress, with what its attempts have shown so far.
 type attempts struct {
 	client   *Client
@@ -112,7 +114,7 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	out.onConnection = func() { sentAt = time.Now() }
 	decisions := n.decisions.Load()
 	a, err := t.send(ctx, n, out, end)
-	if err == nil && a.isServerError() {
+	if err == nil && a.isServerError() && !(t.call.isWaitingCheck() && a.needsNewerMembers()) {
 		err = n.failure(!a.isDeclined() && !a.isFull(), errors.New(a.refusal().Reason))
 	}
 	t.client.outage.learn(&t.call, a)

@@ -102,7 +102,7 @@ func (c *Client) reserve(ctx context.Context, estimate *Request, options Reserve
 	answer, err := c.decideInRounds(ctx, request)
 	if err != nil {
 		// A caller with its own ID can still get the reservation by repeating the call.
-		if asUnavailable(err).MayHaveHappened && estimate.ID == "" {
+		if failure := asUnavailable(err); failure != nil && failure.MayHaveHappened && estimate.ID == "" {
 			newUpkeep(c, estimate, options.TTL).refundLost(request)
 		}
 		return Decision{}, err

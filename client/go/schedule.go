@@ -18,18 +18,19 @@ const (
 
 // A schedule divides the time of a call among its attempts.
 type schedule struct {
-	start      time.Time
-	waitEnd    time.Time // until then a node may keep the call waiting
-	ownEnd     time.Time // by the client's timeout
-	end        time.Time // ownEnd, or the caller's deadline if that is earlier
-	repeatable bool
+	start          time.Time
+	waitEnd        time.Time // until then a node may keep the call waiting
+	ownEnd         time.Time // by the client's timeout
+	end            time.Time // ownEnd, or the caller's deadline if that is earlier
+	repeatable     bool
+	isWaitingCheck bool
 }
 
 func newSchedule(ctx context.Context, call *call, timeout time.Duration) schedule {
 	if call.timeout > 0 {
 		timeout = min(timeout, call.timeout)
 	}
-	s := schedule{start: time.Now(), repeatable: call.repeatable}
+	s := schedule{start: time.Now(), repeatable: call.repeatable, isWaitingCheck: call.isWaitingCheck()}
 	s.waitEnd = s.start.Add(call.wait)
 	s.ownEnd = s.waitEnd.Add(timeout)
 	s.end = s.ownEnd
@@ -49,7 +50,11 @@ func (s *schedule) patience(now, end time.Time) time.Duration {
 	}
 	// The other half of the time is for the next node.
 	wait := s.waitLeft(now)
-	return min(left, wait+max((left-wait)/2, fairTime))
+	patience := min(left, wait+max((left-wait)/2, fairTime))
+	if s.isWaitingCheck {
+		return min(patience, checkAttemptMax)
+	}
+	return patience
 }
 
 // answerBy returns by when a node should answer a check, or zero if it does so anyway. It ignores

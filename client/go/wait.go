@@ -18,6 +18,9 @@ const (
 	queueEarly = 30 * time.Second
 	// Nodes remember the id of a check for a minute, so a later repetition could be charged again.
 	idKept = 55 * time.Second
+	// These leave a check time to ask a second node within idKept. A round must exceed queueEarly.
+	checkRoundMax   = 40 * time.Second
+	checkAttemptMax = 50 * time.Second
 )
 
 // A Waiter waits for a turn, as [Client.Wait] does.
@@ -56,23 +59,39 @@ func (c *Client) wait(ctx context.Context, request *Request, atMost time.Duratio
 	if err != nil {
 		return Decision{}, err
 	}
+	// The cluster decides other checks, so failing open would lift the limit for a whole upgrade.
+	if answer.needsNewerMembers() {
+		return Decision{}, c.withCode(answer.refusal(), answer.code())
+	}
 	return c.readDecision(answer, request.hits(1))
 }
 
 // decideInRounds is like decide for a call whose wait may be longer than a node accepts.
 func (c *Client) decideInRounds(ctx context.Context, call call) (*answer, error) {
+	longest := checkRoundMax
+	var closed <-chan struct{} // Checks still work after Close.
+	if call.operation == OperationReserve {
+		longest = roundMax
+		closed = c.open.Done()
+	}
 	for left := call.wait; ; {
 		start := time.Now()
-		call.wait = min(left, roundMax)
+		call.wait = min(left, longest)
 		a, err := c.decide(ctx, call)
-		if err != nil || left <= roundMax || !a.isDecision() || a.Body.Admitted {
+		if err != nil || left <= longest || !a.isDecision() || a.Body.Admitted {
 			return a, err
 		}
 		retry := time.Duration(a.retryAfterMs()) * time.Millisecond
 		if retry <= 0 || retry > left-time.Since(start) {
 			return a, nil
 		}
-		if !sleep(ctx, max(retry-queueEarly, roundMin-time.Since(start))) {
+		select {
+		case <-time.After(max(retry-queueEarly, roundMin-time.Since(start))):
+		case <-ctx.Done():
+		case <-closed:
+			return nil, ErrClosed
+		}
+		if ctx.Err() != nil {
 			if isCanceled(ctx) {
 				return nil, &UnavailableError{Err: ctx.Err()}
 			}

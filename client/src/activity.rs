@@ -20,6 +20,7 @@ const FLOOD_LINGERS: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct Activity {
     is_closed: AtomicBool,
+    closing: Notify,
     /// The number of [`Work`]s.
     unfinished: AtomicUsize,
     /// Set by the first wait, so that calls do not contend for `idle` while nobody waits.
@@ -47,6 +48,15 @@ impl Activity {
 
     pub fn close(&self) {
         self.is_closed.store(true, SeqCst);
+        self.closing.notify_waiters();
+    }
+
+    /// Waits until the client is closed.
+    pub async fn closed(&self) {
+        let closing = self.closing.notified();
+        if !self.is_closed() {
+            closing.await;
+        }
     }
 
     pub fn is_closed(&self) -> bool {

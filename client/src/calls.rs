@@ -27,6 +27,8 @@ const PATIENCE_MIN: Duration = Duration::from_millis(100);
 const ROUNDING: Duration = Duration::from_millis(2);
 /// Nodes remember the id of a check for a minute, so a later repetition could be charged again.
 const ID_KEPT: Duration = Duration::from_secs(55);
+/// A waiting check leaves a silent node in time to ask another one within [`ID_KEPT`].
+const CHECK_ATTEMPT_MAX: Duration = Duration::from_secs(50);
 const KNOWN_OUTAGE: &str = "the cluster has an outage";
 const FLOODED: &str = "this process has too many calls in flight to tell whether the cluster is unavailable";
 
@@ -239,10 +241,7 @@ impl<'a> Attempts<'a> {
                     let left = left();
                     // A node that began the whole wait again would outlast the call, and so count as unavailable.
                     let wait = left.saturating_sub(within);
-                    // The other half is for the next node.
-                    let half = (left.saturating_sub(wait) / 2).max(PATIENCE_MIN);
-                    let patience = if call.is_repeatable { left.min(wait + half) } else { left };
-                    self.attempt(node, wait, patience).await?
+                    self.attempt(node, wait, patience_for(call, left, wait)).await?
                 }
                 Err(failure) => failure,
             };
@@ -391,6 +390,17 @@ impl<'a> Attempts<'a> {
     }
 }
 
+/// How much of the time that is `left` an attempt gets, including its `wait`.
+fn patience_for(call: &Call, left: Duration, wait: Duration) -> Duration {
+    if !call.is_repeatable {
+        return left;
+    }
+    // The other half is for the next node.
+    let half = (left.saturating_sub(wait) / 2).max(PATIENCE_MIN);
+    let patience = left.min(wait + half);
+    if call.is_waiting_check() { patience.min(CHECK_ATTEMPT_MAX) } else { patience }
+}
+
 /// Whether the node has used all the time that an attempt has announced to it.
 fn lacked_time(start: Instant, patience: Duration) -> bool {
     announced_time(patience).is_some_and(|time| start.elapsed() + ROUNDING >= time)
@@ -454,5 +464,18 @@ impl From<Unanswered> for CodedError {
     fn from(Unanswered { reasons, may_have_happened, code, is_own_overload, .. }: Unanswered) -> Self {
         let reason = if reasons.is_empty() { "the deadline is too short".to_owned() } else { reasons.join("; ") };
         Self { error: Error::Unavailable { reason, may_have_happened }, code, is_own_overload }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wait::CHECK_ROUND_MAX;
+
+    #[test]
+    fn waiting_check_leaves_a_silent_node_while_its_id_is_kept() {
+        let call = Call::new(http::Method::POST, "/").purpose(Purpose::Check).repeatable(true).waits(CHECK_ROUND_MAX);
+        assert_eq!(patience_for(&call, Duration::from_secs(44), CHECK_ROUND_MAX), Duration::from_secs(42));
+        assert_eq!(patience_for(&call, Duration::from_secs(70), CHECK_ROUND_MAX), Duration::from_secs(50));
     }
 }

@@ -10,7 +10,7 @@ use crate::calls::Caller;
 use crate::decision_body::{read_decision, read_report};
 use crate::request::{Call, Purpose};
 use crate::throttle::Warning;
-use crate::wait::Wait;
+use crate::wait::{CHECK_ROUND_MAX, Wait};
 use crate::{Check, CodedError, Decision, Observation, OnUnavailable, Operation, Outcome, mistakes};
 
 pub(crate) async fn check(caller: &Caller, check: &Check) -> Result<Decision, CodedError> {
@@ -27,11 +27,11 @@ pub(crate) async fn check(caller: &Caller, check: &Check) -> Result<Decision, Co
 }
 
 async fn wait_for_turn(caller: &Caller, check: &Check) -> Result<Decision, CodedError> {
-    let mut wait = Wait::begin(check.longest_wait());
+    let mut wait = Wait::begin(check.longest_wait(), CHECK_ROUND_MAX);
     loop {
         let mut answer = caller.ask(&Call::check(check)?.waits(wait.round()), check.domain_name()).await?;
         let decision = read_decision(&mut answer, check, &caller.throttle)?;
-        if !wait.continues_after(&decision).await {
+        if !wait.continues_after(&decision, &caller.activity).await {
             return Ok(decision);
         }
     }

@@ -129,6 +129,10 @@ impl Call {
         self.purpose.is_decided() && !self.is_prompt()
     }
 
+    pub(crate) fn is_waiting_check(&self) -> bool {
+        self.purpose == Purpose::Check && !self.is_prompt()
+    }
+
     pub(crate) fn json(self, body: &impl Serialize) -> Result<Self, Error> {
         let body = serde_json::to_vec(body).map_err(|error| Error::Invalid(error.to_string()))?;
         let bytes = body.len();

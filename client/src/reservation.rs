@@ -23,7 +23,7 @@ use crate::error::{FailsWith, joined};
 use crate::request::{Call, Purpose};
 use crate::settlement::Usage;
 use crate::throttle::Warning;
-use crate::wait::{WAIT_MIN, Wait};
+use crate::wait::{ROUND_MAX, WAIT_MIN, Wait};
 use crate::{Check, CodedError, Decision, Error, ErrorType, Operation, Settlement, SettlementByUnit, mistakes};
 
 const TTL: Duration = Duration::from_mins(1);
@@ -98,13 +98,13 @@ impl<E: ErrorType> ReservationRequest<E> {
     }
 
     async fn ask_in_rounds(&self, mut interest: oneshot::Sender<()>) -> Result<(Decision, Option<Hold>), CodedError> {
-        let mut wait = Wait::begin(self.check.longest_wait());
+        let mut wait = Wait::begin(self.check.longest_wait(), ROUND_MAX);
         loop {
             let (decision, hold) = self.ask(wait.round()).await?;
             let continues = tokio::select! {
                 biased;
                 () = interest.closed() => false,
-                continues = wait.continues_after(&decision) => continues,
+                continues = wait.continues_after(&decision, &self.caller.activity) => continues,
             };
             if !continues {
                 return Ok((decision, hold));

@@ -131,6 +131,8 @@ impl Transport {
     /// Turns a response without a decision into a failure, and notes what the outcome says about the node.
     pub fn conclude(&self, node: Node, call: &Call, result: Result<Answer, Failure>) -> Result<Answer, Failure> {
         let result = match result {
+            // A refusal: the cluster decides other checks, so failing open would lift the limit for a whole upgrade.
+            Ok(answer) if call.is_waiting_check() && answer.has_code_in(&["older_members"]) => Ok(answer),
             Ok(answer) if is_failure(answer.status) && !call.accepts_server_errors => {
                 let reason = format!("{}: {}", self.connections_to(node)?.name(node), answer.error_text());
                 let is_declined = answer.has_code_in(&NODE_CODES) || answer.has_code_in(&FULL_CODES);

@@ -5,10 +5,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::Decision;
+use crate::activity::Activity;
 
 /// What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait.
 pub(crate) const WAIT_MIN: Duration = Duration::from_millis(1);
-const ROUND_MAX: Duration = Duration::from_mins(1);
+pub(crate) const ROUND_MAX: Duration = Duration::from_mins(1);
+/// Leaves time to ask a second node while the id of the check is remembered. It must exceed [`QUEUE_EARLY`].
+pub(crate) const CHECK_ROUND_MAX: Duration = Duration::from_secs(40);
 /// Keeps a denial that comes immediately from causing a busy loop.
 const ROUND_MIN: Duration = Duration::from_secs(1);
 /// How long before its quota returns a call joins the queue of a node.
@@ -19,27 +22,33 @@ pub(crate) struct Wait {
     /// At the start of the current round.
     left: Duration,
     round_start: Instant,
+    round_max: Duration,
 }
 
 impl Wait {
-    pub fn begin(wait: Duration) -> Self {
-        Self { left: wait, round_start: Instant::now() }
+    pub fn begin(wait: Duration, round_max: Duration) -> Self {
+        Self { left: wait, round_start: Instant::now(), round_max }
     }
 
     /// How long a node may wait in the current round.
     pub fn round(&self) -> Duration {
-        self.left.min(ROUND_MAX)
+        self.left.min(self.round_max)
     }
 
-    /// Whether another round follows this decision. If so, it sleeps until that is due.
-    pub async fn continues_after(&mut self, decision: &Decision) -> bool {
+    /// Whether another round follows this decision. If so, it sleeps until that is due, or until the client is closed,
+    /// which then refuses the round.
+    pub async fn continues_after(&mut self, decision: &Decision, activity: &Activity) -> bool {
         let Some(retry) = decision.retry_after_ms.map(Duration::from_millis) else { return false };
         let elapsed = self.round_start.elapsed();
-        if decision.admitted || self.left <= ROUND_MAX || retry > self.left.saturating_sub(elapsed) {
+        if decision.admitted || self.left <= self.round_max || retry > self.left.saturating_sub(elapsed) {
             return false;
         }
-        sleep(retry.saturating_sub(QUEUE_EARLY).max(ROUND_MIN.saturating_sub(elapsed))).await;
-        *self = Self::begin(self.left.saturating_sub(self.round_start.elapsed()).max(WAIT_MIN));
+        let pause = retry.saturating_sub(QUEUE_EARLY).max(ROUND_MIN.saturating_sub(elapsed));
+        tokio::select! {
+            () = sleep(pause) => {}
+            () = activity.closed() => {}
+        }
+        *self = Self::begin(self.left.saturating_sub(self.round_start.elapsed()).max(WAIT_MIN), self.round_max);
         true
     }
 }
@@ -54,20 +63,46 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn long_wait_sleeps_until_a_node_can_wait_for_the_rest() {
-        let mut wait = Wait::begin(Duration::from_secs(100));
+        let activity = Activity::default();
+        let mut wait = Wait::begin(Duration::from_secs(100), ROUND_MAX);
         assert_eq!(wait.round(), ROUND_MAX);
-        assert!(!wait.continues_after(&denial(101)).await);
-        assert!(!wait.continues_after(&Decision::default()).await, "it never fits");
-        assert!(wait.continues_after(&denial(90)).await);
+        assert!(!wait.continues_after(&denial(101), &activity).await);
+        assert!(!wait.continues_after(&Decision::default(), &activity).await, "it never fits");
+        assert!(wait.continues_after(&denial(90), &activity).await);
         assert_eq!(wait.round(), Duration::from_secs(40));
-        assert!(!wait.continues_after(&denial(1)).await, "the node had all that was left");
+        assert!(!wait.continues_after(&denial(1), &activity).await, "the node had all that was left");
     }
 
     #[tokio::test(start_paused = true)]
     async fn last_round_still_has_a_wait() {
-        let mut wait = Wait::begin(Duration::from_secs(61));
+        let activity = Activity::default();
+        let mut wait = Wait::begin(Duration::from_secs(61), ROUND_MAX);
         sleep(Duration::from_secs(62)).await;
-        assert!(wait.continues_after(&denial(0)).await);
+        assert!(wait.continues_after(&denial(0), &activity).await);
         assert_eq!(wait.round(), WAIT_MIN);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn check_has_shorter_rounds() {
+        let activity = Activity::default();
+        let mut wait = Wait::begin(Duration::from_secs(55), CHECK_ROUND_MAX);
+        assert_eq!(wait.round(), Duration::from_secs(40));
+        assert!(wait.continues_after(&denial(50), &activity).await);
+        assert_eq!(wait.round(), Duration::from_secs(35));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn closing_ends_the_sleep() {
+        let activity = Activity::default();
+        let decision = denial(90);
+        let start = Instant::now();
+        let mut wait = Wait::begin(Duration::from_secs(100), ROUND_MAX);
+        let close = async {
+            sleep(ROUND_MIN).await;
+            activity.close();
+        };
+        let (continues, ()) = tokio::join!(wait.continues_after(&decision, &activity), close);
+        assert!(continues);
+        assert_eq!(start.elapsed(), ROUND_MIN);
     }
 }

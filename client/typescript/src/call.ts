@@ -6,7 +6,16 @@ import { AbortError, UnavailableError } from "./errors.js";
 import { describeFailure, Failures } from "./failures.js";
 import type { Flood } from "./flood.js";
 import type { LeaderSearch } from "./leader.js";
-import { hasFailedOpen, isDeclined, isReply, type Message, type Outcome, type Reply, type Sender } from "./messages.js";
+import {
+  codeOf,
+  hasFailedOpen,
+  isDeclined,
+  isReply,
+  type Message,
+  type Outcome,
+  type Reply,
+  type Sender,
+} from "./messages.js";
 import type { Node } from "./node.js";
 import type { Nodes } from "./nodes.js";
 import { type Outage, showsWorkingCluster } from "./outage.js";
@@ -26,6 +35,8 @@ const HEAD_START_MS = 1000;
 const REPEAT_MAX_MS = 50_000;
 /** The same for a check that waits, which may have been admitted at any time since it began. */
 const ID_KEPT_MS = 55_000;
+/** A waiting check leaves a silent node in time to ask another one within `ID_KEPT_MS`. */
+const CHECK_ATTEMPT_MAX_MS = 50_000;
 /** How long a node waits for a decision, unless the request asks for less. */
 const NODE_TIMEOUT_MS = 3000;
 /** The most that is left for the answer's way back. */
@@ -123,7 +134,7 @@ export class Call {
       const outcome = await this.#attempt(node, answerBy, now);
       if (isReply(outcome) && outcome.status === 401 && (await this.#hasNewCredentials(authorization, tls))) continue;
       if (showsWorkingCluster(outcome)) this.#cluster.outage.end();
-      if (isReply(outcome) && isAnswer(outcome)) return this.#accept(node, outcome);
+      if (isReply(outcome) && (isAnswer(outcome) || this.#refusesWait(outcome))) return this.#accept(node, outcome);
       this.#wasCrowdedOut ||= this.#isCrowdedOut(node, outcome, answerBy, now);
       this.#recordFailure(node, outcome, now);
       if (isReply(outcome) && hasFailedOpen(outcome) && !this.#wasCrowdedOut) {
@@ -150,6 +161,15 @@ export class Call {
 
   get #waitsForQuota(): boolean {
     return Boolean(this.spec.waitMs) && this.spec.purpose !== "poll";
+  }
+
+  get #isWaitingCheck(): boolean {
+    return this.#waitsForQuota && this.spec.purpose === "check";
+  }
+
+  /** The cluster decides other checks, so failing open would lift the limit for a whole upgrade. */
+  #refusesWait(reply: Reply): boolean {
+    return this.#isWaitingCheck && codeOf(reply) === "older_members";
   }
 
   /** An outage does not end it: the nodes have said that the call must wait. */
@@ -179,7 +199,7 @@ export class Call {
   /** Whether another attempt is safe, and has a chance of a better answer. */
   #mayContinue(now: number): boolean {
     const { mayHaveHappened, wasDeclined, isClusterFull } = this.#failures;
-    const mayBeForgotten = this.#waitsForQuota && this.spec.purpose === "check" && now > this.#startedAt + ID_KEPT_MS;
+    const mayBeForgotten = this.#isWaitingCheck && now > this.#startedAt + ID_KEPT_MS;
     if (mayHaveHappened && mayBeForgotten) return false;
     if (this.spec.isRepeatable) return !(isClusterFull && this.spec.failsOpen);
     if (mayHaveHappened || isClusterFull) return false;
@@ -227,7 +247,8 @@ export class Call {
     const leftMs = this.#deadline - now;
     if (!this.spec.isRepeatable) return leftMs;
     const waitMs = this.#waitLeftMs(now);
-    return Math.min(waitMs + Math.max((leftMs - waitMs) / 2, FAIR_TIME_MS), leftMs);
+    const attemptMs = Math.min(waitMs + Math.max((leftMs - waitMs) / 2, FAIR_TIME_MS), leftMs);
+    return this.#isWaitingCheck ? Math.min(attemptMs, CHECK_ATTEMPT_MAX_MS) : attemptMs;
   }
 
   /** Only a node knows whether the policies fail open, so it must answer before the attempt gives up. */

@@ -10,6 +10,8 @@ import type { CallOptions } from "./options.js";
 /** What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait. */
 const WAIT_MIN_MS = 1;
 const ROUND_MAX_MS = 60_000;
+/** Leaves time to ask a second node while the id of the check is remembered. It must exceed `QUEUE_EARLY_MS`. */
+const CHECK_ROUND_MAX_MS = 40_000;
 /** Keeps a denial that comes immediately from causing a busy loop. */
 const ROUND_MIN_MS = 1000;
 /** How long before its quota returns a call joins the queue of a node. */
@@ -28,12 +30,13 @@ export function waitingMessage(path: string, body: object): (leftMs: number) => 
 
 /** Like `Caller.call`, for any `waitMs`. */
 export async function callInRounds(caller: Caller, spec: CallSpec, options: CallOptions): Promise<Reply> {
+  const roundMaxMs = spec.purpose === "check" ? CHECK_ROUND_MAX_MS : ROUND_MAX_MS;
   let leftMs = spec.waitMs ?? 0;
   let delayMs = 0;
   for (;;) {
     const startsAt = performance.now() + delayMs;
-    const reply = await caller.call({ ...spec, waitMs: Math.min(leftMs, ROUND_MAX_MS), delayMs }, options);
-    if (reply.status !== 429 || leftMs <= ROUND_MAX_MS) return reply;
+    const reply = await caller.call({ ...spec, waitMs: Math.min(leftMs, roundMaxMs), delayMs }, options);
+    if (reply.status !== 429 || leftMs <= roundMaxMs) return reply;
     const { retryAfterMs } = readDecision(reply, 0);
     const elapsedMs = performance.now() - startsAt;
     if (retryAfterMs === undefined || retryAfterMs > leftMs - elapsedMs) return reply;

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { Client } from "quorate-client";
 import { virtualClock } from "./clock.mjs";
-import { admitAll, recordingLogger, scriptedNode } from "./servers.mjs";
+import { admitAll, fakeNode, recordingLogger, scriptedNode } from "./servers.mjs";
 
 const FAILS_OPEN = [200, { admitted: true, limits: [], unavailable: true }];
 const asLeader = (request) => [...admitAll(request), { "quorate-role": "leader" }];
@@ -162,4 +162,17 @@ test("check is not lost on a connection that the node has just closed", async (t
   const check = new Promise((resolve) => sockets[0].once("end", () => resolve(client.check("b"))));
   node.requests[0].socket.end();
   assert.ok((await check).admitted);
+});
+
+test("waiting check is repeated after silence while its id is kept", async (t) => {
+  const node = await fakeNode(t);
+  const client = new Client(node.url, { timeoutMs: 40_000 });
+  const clock = virtualClock(t);
+  const checking = client.check("a", { waitMs: 600_000 });
+  const first = await node.next();
+  await clock.advance(53_000, 1000);
+  const second = await node.next();
+  assert.equal(second.body.id, first.body.id);
+  second.admit();
+  assert.ok((await checking).admitted);
 });

@@ -14,7 +14,7 @@ cases:
   - sent:
   - {check: {waitMs: 600000}, expect: {admitted: false, retryAfter: 3400..3600, retryAfterMs: 3400000..3600000}}
   - {check: {hits: 11, waitMs: 600000}, expect: {admitted: false, retryAfterMs: null}}
-  - sent: {ids: 2, longestWaitMs: 1..60000}
+  - sent: {ids: 2, longestWaitMs: 1..40000}
 
 - name: a wait beyond a minute is repeated
   steps:
@@ -48,6 +48,13 @@ cases:
   - {await: reservation, expect: {admitted: true}}
   - {check: *read, expect: {remaining: 8}}
 
+- name: a waiting check is refused during an upgrade even if the client fails open
+  client: {onUnavailable: allow}
+  steps:
+  - relay: {refuse: {leader: older_members}}
+  - {check: {waitMs: 600000}, expect: {error: {kind: refused, status: 503, code: older_members}}}
+  - sent: {requests: 1}
+
 - name: a waiting check fails open in an outage
   client: {nodes: [closed], onUnavailable: allow, timeoutMs: 1000}
   steps:
@@ -63,3 +70,16 @@ cases:
   - running: waiting
   - cancel: {call: $waiting.n}
   - {await: waiting, expect: {error: {kind: cancelled}}}
+
+- name: closing ends a reservation between its rounds
+  client: {onUnavailable: allow}
+  steps:
+  - check: {hits: 10, id: $key}
+  - relay: {holdAfter: 0}
+  - {reserve: {waitMs: 7200000}, as: waiting, background: true}
+  - until: held
+  - relay: release
+  - pause: 300
+  - running: waiting
+  - close: {}
+  - {await: waiting, expect: {error: {kind: closed}}}

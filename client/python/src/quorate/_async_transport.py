@@ -104,6 +104,7 @@ class AsyncTransport:
         self._started: dict[asyncio.Task[None], anyio.CancelScope] = {}
         """The tasks of `start`, which `aclose` cancels."""
         self._unfinished: set[asyncio.Task[None]] = set()
+        self.closed = self.signal()
         self.held: set[Holding] = set()
         """What `aclose` gives back."""
 
@@ -186,6 +187,7 @@ class AsyncTransport:
 
     async def aclose(self) -> None:
         """Gives back what is held, and closes all connections."""
+        self.closed.set()
         # A generator that was abandoned has not left its block yet.
         for holding in list(self.held):
             self.finish(holding._end())

@@ -43,6 +43,8 @@ class Io(Protocol):
     """Seconds for each tick of a `Countdown`."""
     is_blocking: bool
     """Whether `send` blocks the thread, so that a release takes effect only when it has a connection."""
+    closed: Signal
+    """Set when the client closes this transport."""
 
     def signal(self) -> Signal:
         """Returns a signal that is not set."""

@@ -14,6 +14,7 @@ from ._nodes import OVERDUE_SECONDS
 from ._patience import Patience
 from ._queues import SLEEP_MAX, Places, Queues
 from ._steps import Event, Failure, Line, Pause, Send, Steps, Turn
+from .errors import ClientClosed
 
 T = TypeVar("T")
 
@@ -49,7 +50,7 @@ async def take_steps(
                 call.note_turn()
             if isinstance(step, Pause):
                 places.end_turn()
-                await pause(step.seconds)
+                await (_pause_while_open(io, step.seconds) if step.ends_on_close else pause(step.seconds))
             elif patience.is_over():
                 event = RELEASED
                 # A task that checks in a loop would otherwise never let the other tasks run.
@@ -66,6 +67,12 @@ async def take_steps(
         places.leave()
         # Steps that were cancelled learn it now, and not when the garbage collector finds them.
         steps.close()
+
+
+async def _pause_while_open(io: Io, seconds: float) -> None:
+    await io.closed.wait(seconds)
+    if io.closed.is_set():
+        raise ClientClosed("the client was closed while this call waited for quota; nothing was charged")
 
 
 def _send(step: Send, places: Places, combiner: Combiner | None, patience: Patience) -> Awaitable[Event]:

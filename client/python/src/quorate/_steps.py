@@ -124,6 +124,8 @@ class Pause:
     """The step of doing nothing."""
 
     seconds: float
+    ends_on_close: bool = False
+    """Whether closing the client interrupts it with `ClientClosed`."""
 
 
 Purpose = Literal["check", "slow", "ask", "renew", "end"]
@@ -343,7 +345,9 @@ def attempt(
     if not isinstance(event, Reply):
         nodes.avoid(node)
         return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
-    if event.status in NO_ANSWER:
+    # The cluster decides other checks, so failing open would lift the limit for a whole upgrade.
+    refuses_wait = request.is_check and is_waiting and event.error_code() == "older_members"
+    if event.status in NO_ANSWER and not refuses_wait:
         nodes.avoid(node, may_fail_open=event.error_code() not in NODE_CODES)
         reason = f"{node.url}: status {event.status}: {event.error_text()}"
         return Failure(reason, may_have_arrived=True, code=event.error_code())

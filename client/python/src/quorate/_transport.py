@@ -56,6 +56,7 @@ class SyncTransport:
         self._connections = Connections(BlockingConnection)
         self._queues = Queues(options.nodes)
         self._combiner = Combiner() if combine else None
+        self.closed = self.signal()
         self.held: set[Holding] = set()
         """What `close` gives back."""
 
@@ -106,6 +107,7 @@ class SyncTransport:
 
     def close(self) -> None:
         """Gives back what is held, and closes all connections."""
+        self.closed.set()
         for holding in list(self.held):
             self.run(holding._end())
         for connection in self._connections.close():

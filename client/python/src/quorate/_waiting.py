@@ -31,6 +31,9 @@ QUEUE_EARLY = 30.0
 """How many seconds before its quota returns a call joins the queue of a node."""
 ID_KEPT = 55.0
 """Nodes remember the id of a check for a minute, so a later repetition could be charged again."""
+CHECK_ROUND_MAX = 40.0
+"""Leaves a check time to ask a second node within `ID_KEPT`. It must exceed `QUEUE_EARLY`."""
+CHECK_ATTEMPT_MAX = 50.0
 RESOLVER_POLL = 0.005
 
 
@@ -51,15 +54,17 @@ class Wait:
         end = time.monotonic() + seconds
         yield from self._until_resolved(min(end, time.monotonic() + self._timeout / 4))
         yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", end - time.monotonic())
+        round_max = CHECK_ROUND_MAX if self._request.is_check else ROUND_MAX
         while True:
             start = time.monotonic()
-            reply = yield from self._round(min(end, start + ROUND_MAX))
-            if reply.status != 429 or end <= start + ROUND_MAX:
+            reply = yield from self._round(min(end, start + round_max))
+            if reply.status != 429 or end <= start + round_max:
                 return reply
             retry_ms = read_decision(reply, 0)[0].retry_after_ms
             if retry_ms is None or retry_ms / 1000 > end - time.monotonic():
                 return reply
-            yield Pause(max(retry_ms / 1000 - QUEUE_EARLY, start + ROUND_MIN - time.monotonic(), 0.0))
+            pause = max(retry_ms / 1000 - QUEUE_EARLY, start + ROUND_MIN - time.monotonic(), 0.0)
+            yield Pause(pause, ends_on_close=True)
 
     def _round(self, end: float) -> Steps[Reply]:
         """Unlike `call`, it returns to nodes that have failed, because all of them may restart during one wait."""
@@ -69,6 +74,7 @@ class Wait:
         reason = ""
         kind = Unavailable
         late_attempts = 0
+        failing_since = start
         while late_attempts < ATTEMPTS_MIN:
             try:
                 timeout = yield from turn("ask", self._timeout)
@@ -83,7 +89,9 @@ class Wait:
             node = self._nodes.leader_first()[0]
             self._on_send()
             sent = self._request.with_wait(wait)
-            outcome = yield from attempt(self._nodes, node, sent, share, wait + share, is_waiting=True, is_alone=True)
+            patience = min(wait + share, CHECK_ATTEMPT_MAX) if sent.is_check else wait + share
+            sent_at = time.monotonic()
+            outcome = yield from attempt(self._nodes, node, sent, share, patience, is_waiting=True, is_alone=True)
             late_attempts += time.monotonic() >= end
             if isinstance(outcome, Reply):
                 if not is_worth_repeating(self._nodes, sent, outcome):
@@ -93,7 +101,12 @@ class Wait:
                 continue
             reason = f"no node answered: {outcome.reason}"
             attempts.add(outcome.may_have_arrived, outcome.code)
-            if is_final(self._nodes, sent, outcome):
+            has_waited = outcome.may_have_arrived and time.monotonic() - sent_at > share
+            if has_waited or outcome.code == "not_ready":
+                failing_since = time.monotonic()
+            # Callers of `reserve` rely on learning of a dead cluster long before their wait ends.
+            gives_up = not sent.is_check and time.monotonic() - failing_since >= self._timeout
+            if gives_up or is_final(self._nodes, sent, outcome):
                 break
             if not (late_attempts or self._nodes.is_any_healthy()):
                 yield Pause(RETRY_PAUSE)
