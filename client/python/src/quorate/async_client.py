@@ -36,6 +36,7 @@ from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
 
+C = TypeVar("C", bound="AsyncClient")
 H = TypeVar("H", bound=Holding)
 T = TypeVar("T")
 
@@ -273,7 +274,7 @@ class AsyncClient:
     def _is_busy(self) -> bool:
         return bool(self._calls.in_flight.get()) or self._backlog.get().is_busy
 
-    async def __aenter__(self) -> AsyncClient:
+    async def __aenter__(self: C) -> C:
         return self
 
     async def __aexit__(

@@ -33,6 +33,7 @@ from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
 
+C = TypeVar("C", bound="Client")
 H = TypeVar("H", bound=Holding)
 T = TypeVar("T")
 
@@ -414,7 +415,7 @@ class Client:
     def _is_busy(self) -> bool:
         return bool(self._calls.in_flight.get()) or self._backlog.get().is_busy
 
-    def __enter__(self) -> Client:
+    def __enter__(self: C) -> C:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
