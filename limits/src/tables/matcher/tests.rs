@@ -14,7 +14,7 @@ use crate::testing::{SECOND, World, client, descriptor, limit, policy, policy_na
 fn scan(rules: &Rules, request: &Request) -> Vec<(PolicyId, Overridden, i64, usize)> {
     let matched = |fallback: bool| {
         let mut found = vec![];
-        for descriptor in &request.descriptors {
+        for descriptor in request.descriptors.iter().filter(|it| !it.entries.is_empty()) {
             for (id, _, _, policy) in rules.policies() {
                 let takes_part = policy.domain == request.domain
                     && policy.enforcement != Enforcement::Disabled

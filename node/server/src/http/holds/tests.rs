@@ -138,7 +138,8 @@ async fn reservation_waits_for_hits_only_if_they_refill_in_time() {
     let reserve = async |hits, wait| {
         post(&alone, "/v1/holds", request(&json!({ "hits": hits, "ttl": "1m", "wait": wait }))).await.status.as_u16()
     };
-    assert_eq!(reserve(1000, "0s").await, 200);
+    // A check, because others would wait for the settlement of a reservation.
+    assert_eq!(post(&alone, "/v1/check", request(&json!({ "hits": 1000 }))).await.status.as_u16(), 200);
     assert_eq!((reserve(500, "0s").await, reserve(500, "1m").await), (429, 429));
     let left = remaining(&alone).await;
     assert_eq!(reserve(left + 2, "1m").await, 200);
