@@ -32,7 +32,7 @@ cases:
     expect:
       error:
         kind: denied
-        decision: {admitted: false, remaining: 4, deniedBy: default/hourly/hour, retryAfter: 3400..3600}
+        decision: {admitted: false, remaining: 4, deniedBy: default/hourly/hour, retryAfter: 5}
   - {reserve: {hits: 5, partial: true}, expect: {granted: 4}}
 
 - name: an invalid reservation is rejected
