@@ -229,7 +229,9 @@ proptest! {
                 let applied: BTreeSet<_> = matched.charges.iter().map(|charge| charge.policy).collect();
                 let others = domain.filter(|(id, ..)| !applied.contains(id)).map(|(_, _, _, policy)| policy);
                 prop_assert!(others.eq(rules.unmatched(request)));
-                for policy in rules.unmatched(request) {
+                // `explain` refuses empty descriptors.
+                let is_explained = request.descriptors.iter().all(|it| !it.entries.is_empty());
+                for policy in rules.unmatched(request).filter(|_| is_explained) {
                     let miss = Miss::of(policy, request, rules.level);
                     let is_needless =
                         request.descriptors.is_empty() || policy.options.fallback && !applied.is_empty();
