@@ -186,13 +186,13 @@ impl Kubectl {
     ///
     /// # Errors
     /// What it or `kubectl` reports.
-    pub fn in_pod(&self, pod: &str, arguments: &[&str]) -> Result<String, String> {
-        self.text(&[&["exec", pod, "--container", CONTAINER, "--", "/ratelimiter"], arguments].concat())
+    pub fn in_pod(&self, pod: &str, arguments: &[&str], input: Option<&str>) -> Result<String, String> {
+        self.output(&exec_arguments(pod, input.is_some(), arguments), input)
     }
 
     /// The limiter's program in this pod, still without arguments.
     pub fn exec(&self, pod: &str) -> Command {
-        self.command(&["exec", pod, "--container", CONTAINER, "--", "/ratelimiter"])
+        self.command(&exec_arguments(pod, false, &[]))
     }
 
     /// Like [`in_pod`](Self::in_pod), with a file as the program's output or input.
@@ -200,9 +200,7 @@ impl Kubectl {
     /// # Errors
     /// What it or `kubectl` reports.
     pub fn copy(&self, pod: &str, arguments: &[&str], direction: Direction, file: &File) -> Result<String, String> {
-        let stdin = format!("--stdin={}", direction == Direction::Upload);
-        let exec = ["exec", &stdin, pod, "--container", CONTAINER, "--", "/ratelimiter"];
-        let mut command = self.command(&[&exec, arguments].concat());
+        let mut command = self.command(&exec_arguments(pod, direction == Direction::Upload, arguments));
         // Both handles share one position, which is the progress.
         let shared = file.try_clone().map_err(cannot_run)?;
         let words = match direction {
@@ -244,16 +242,9 @@ impl Kubectl {
     pub fn run_in_node(&self, cluster: &str, command: &NodeCommand) -> Result<String, String> {
         let NodeCommand { arguments, input, since } = command;
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-        let container = format!("--container={CONTAINER}");
         let mut error = no_pods(cluster);
         for name in self.pods(cluster)? {
-            let answer = if input.is_some() {
-                let exec = ["exec", &name, &container, "--stdin", "--", "/ratelimiter"];
-                self.output(&[&exec[..], &arguments].concat(), input.as_deref())
-            } else {
-                self.in_pod(&name, &arguments)
-            };
-            match answer {
+            match self.in_pod(&name, &arguments, input.as_deref()) {
                 Ok(text) => return Ok(text),
                 Err(why) if why.contains("unrecognized subcommand") => {
                     return Err(format!("{cluster} runs a version without this command; it needs {since} or later"));
@@ -297,6 +288,15 @@ impl Kubectl {
     pub fn namespace(&self) -> Option<&str> {
         self.flags.iter().find_map(|flag| flag.strip_prefix("--namespace="))
     }
+}
+
+/// The arguments with which `kubectl` runs the limiter's program in a pod.
+fn exec_arguments<'a>(pod: &'a str, has_input: bool, arguments: &[&'a str]) -> Vec<&'a str> {
+    let mut all = vec!["exec", pod, "--container", CONTAINER];
+    all.extend(has_input.then_some("--stdin"));
+    all.extend(["--", "/ratelimiter"]);
+    all.extend(arguments);
+    all
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]

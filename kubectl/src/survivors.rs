@@ -60,7 +60,7 @@ pub type Survey = Vec<(String, Result<Position, NoPosition>)>;
 pub fn position(kubectl: &Kubectl, pod: &str, is_stale: bool) -> Result<Position, NoPosition> {
     let arguments: Vec<_> =
         ["backup", "--dry-run", "--json"].into_iter().chain(is_stale.then_some("--stale")).collect();
-    let text = kubectl.in_pod(pod, &arguments).map_err(|error| NoPosition::of(&error))?;
+    let text = kubectl.in_pod(pod, &arguments, None).map_err(|error| NoPosition::of(&error))?;
     let facts: Value = serde_json::from_str(&text).unwrap_or_default();
     match (facts["cluster"].as_str(), facts["term"].as_u64(), facts["index"].as_u64()) {
         (Some(cluster), Some(term), Some(index)) => Ok(Position { cluster: cluster.to_owned(), term, index }),
