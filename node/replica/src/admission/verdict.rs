@@ -243,6 +243,11 @@ impl Verdict {
         self.visit_limits(|| usage.note(&self.rules, request, &self.matched, &self.decision));
     }
 
+    /// See [`Rules::starts_block`].
+    pub fn starts_block(&self) -> bool {
+        self.rules.starts_block(&self.matched.charges, &self.decision)
+    }
+
     /// See [`Rules::invalid_addresses`].
     pub fn invalid_addresses<'a>(&self, request: &'a Request) -> Vec<&'a KeyValue> {
         self.rules.invalid_addresses(request, &self.matched)

@@ -7,10 +7,11 @@ use quorate_api::bindings::{ExplainedBinding, ExplainedKey};
 use quorate_api::http::{CheckBody, CostsBody, Entry, ErrorCode, policy_ref};
 use quorate_api::{BindingDocument, binding_warnings};
 use quorate_limits::binding::{Binding, BindingLookup, BindingRef, KeySource};
-use quorate_limits::{Descriptor, KeyValue, Level, PATH_BYTES_MAX, Policy, PolicyName, Rules};
+use quorate_limits::{Descriptor, KeyValue, Level, Policy, PolicyName, Rules};
 
 use super::{Question, explain_request};
 use crate::access::Sender;
+use crate::gateway_value::check_paths;
 use crate::http::answer::{HandlerResult, bad_request};
 use crate::http::check_json::bounded;
 use crate::http::guard::{Callers, refuse};
@@ -105,11 +106,8 @@ async fn explain_found(
         descriptor.entries.clone_from(&entries);
         descriptor.whole_paths = whole_paths;
     }
-    if doors.node.rules().has_too_long_path(&request) {
-        return Err(bad_request(format!(
-            "the path has more than {PATH_BYTES_MAX} bytes and its domain has templates, so binding {name} denies the request; give a shorter path"
-        )));
-    }
+    check_paths(&doors.node, &request)
+        .map_err(|too_long| bad_request(format!("binding {name} denies the request: {too_long}")))?;
     explain_request(doors, sender, request, |answer, rules| {
         answer.summary.extend(about_empty_values(&entries));
         answer.binding = Some(describe(binding, &entries, rules));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_node_replica::admission::{LimitReport, Verdict};
 
 use super::rough;
-use crate::headers::{retry_after, whole_seconds};
+use crate::headers::whole_seconds;
 
 /// Follows the name of a limit, if that blocks the client.
 pub(super) fn state(limit: &LimitReport<'_>) -> Option<String> {
@@ -14,8 +14,9 @@ pub(super) fn state(limit: &LimitReport<'_>) -> Option<String> {
 
 /// An explanation starts no block, so its wait is shorter than the one that the request would get. It follows a space.
 pub(super) fn about_new_block(verdict: &Verdict) -> Option<String> {
-    // A request that could never fit starts none either.
-    retry_after(verdict)?;
+    if !verdict.starts_block() {
+        return None;
+    }
     let denying = verdict.limits().filter(|limit| limit.exceeded && !limit.shadow && limit.blocked.is_none());
     let blocks_ns = denying.filter_map(|report| {
         let (.., policy) = verdict.rules().find(report.policy)?;
