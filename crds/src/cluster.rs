@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_backup::{Backup, Restore};
+use crate::cluster_metadata::InheritedMetadata;
 use crate::cluster_pods::{Image, Placement, PodTemplate, Resources, default_resources};
 use crate::cluster_security::{Clients, Network, Tenant, Tls};
 use crate::cluster_service::ClientService;
@@ -88,7 +89,6 @@ pub const ALL_NAMESPACES: &str = "*";
     )
         .message("spec.restore.optional requires version 0.4 or later"),
     validation = size_does_not_shrink(),
-    validation = class_does_not_change(),
     validation = reserve_fits_the_volume(),
     validation = Rule::new(
         "(!has(self.spec.backup) && !has(self.spec.restore)) || (!self.spec.version.matches('^0*0[.]0*[012][.]') && \
@@ -133,6 +133,12 @@ pub struct RateLimitClusterSpec {
     /// How the operator recovers from losses.
     #[serde(default)]
     pub recovery: Recovery,
+    /// Members to replace, one at a time. Each leaves the cluster, its volume is deleted, and its pod joins again with a
+    /// new one. `kubectl quorate replace` adds an entry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 9))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["pod".to_owned()]))]
+    pub replace_members: Vec<MemberReplacement>,
     /// The Kubernetes nodes on which the pods run.
     #[serde(default)]
     pub placement: Placement,
@@ -142,6 +148,9 @@ pub struct RateLimitClusterSpec {
     /// Additional settings of the pods.
     #[serde(default)]
     pub pod_template: PodTemplate,
+    /// Labels and annotations for every object of this cluster, including its pods and claims. A change replaces the pods.
+    #[serde(default, skip_serializing_if = "InheritedMetadata::is_empty")]
+    pub inherited_metadata: InheritedMetadata,
     /// The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only
     /// when the cluster is created.
     #[serde(default = "default_limit")]
@@ -168,8 +177,7 @@ pub struct RateLimitClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub tenants: Vec<Tenant>,
-    /// How nodes encrypt what they send to each other. Absent: they continue as before. Clusters created at version 0.2
-    /// or later begin with encryption, and older ones without.
+    /// How nodes encrypt what they send to each other. Absent: a new cluster encrypts, and an existing one keeps its mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
     /// How clients prove who they are. Absent: they need not.
@@ -197,7 +205,7 @@ pub struct RateLimitClusterSpec {
     #[schemars(range(min = 1, max = 1_000_000))]
     pub connections_max: Option<u32>,
     /// The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent:
-    /// the cluster keeps its bound, which begins at 4000000.
+    /// as many as fit into the memory limit, up to 4000000. A maximum that was set before stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1000, max = 1_000_000_000))]
     pub counters_max: Option<u32>,
@@ -248,7 +256,8 @@ pub struct Storage {
     #[x_kube(validation = Rule::new(format!("{}.compareTo(quantity('256Mi')) >= 0", Quantity::in_rule("self")))
         .message("is too small; give at least 256Mi"))]
     pub size: Quantity,
-    /// The storage class. Defaults to the default class of the Kubernetes cluster. It can change only while no volume exists.
+    /// The storage class. Defaults to the default class of the Kubernetes cluster. A change replaces the members whose
+    /// volumes have another class, one at a time. Removing the field keeps the volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
@@ -339,6 +348,19 @@ impl Default for Recovery {
     }
 }
 
+/// A request to replace one member and its volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct MemberReplacement {
+    /// The name of the member's pod, such as `edge-1`.
+    #[schemars(length(max = 63), regex(pattern = r"^[a-z][-a-z0-9]*-[0-9]+$"))]
+    pub pod: String,
+    /// The `metadata.uid` of the pod's claim. The entry has no effect once the pod has another claim, so it can stay.
+    #[serde(rename = "claimUID")]
+    #[schemars(length(max = 36), regex(pattern = r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$"))]
+    pub claim_uid: String,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Traces {
@@ -361,16 +383,6 @@ fn default_one_in() -> u32 {
 /// Whether the operator has found a bound claim.
 const HAS_VOLUMES: &str =
     "(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage))";
-
-fn class_does_not_change() -> kube::core::Rule {
-    let [class, before] = ["self", "oldSelf"].map(|object| format!("{object}.spec.storage.storageClassName"));
-    kube::core::Rule::new(format!(
-        "!{HAS_VOLUMES} || (has({class}) == has({before}) && (!has({class}) || {class} == {before}))"
-    ))
-    .message(
-        "spec.storage.storageClassName: the storage class of existing volumes cannot change; create another cluster",
-    )
-}
 
 /// A size that the volumes have not reached can be taken back, because their class may be unable to expand them.
 fn size_does_not_shrink() -> kube::core::Rule {

@@ -14,6 +14,10 @@ use quorate_api::http::{HexId, Role};
 /// member of a lost disk stays for a while after its replacement has joined.
 pub const MEMBERS_MAX: usize = 32;
 pub const NEXT_STEPS_MAX: usize = 5;
+/// Maximum number of uids in each list of [`Observed`].
+pub const OUTDATED_MAX: usize = 32;
+/// Maximum length of a text in [`Observed`], in characters.
+pub const OBSERVED_CHARS_MAX: usize = 253;
 pub const RETAINED_LISTED_MAX: usize = 64;
 
 /// The state of a cluster. Text fields are for `kubectl get`; programs should read `conditions`.
@@ -61,7 +65,7 @@ pub struct RateLimitClusterStatus {
     /// The versions of the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
-    /// The feature level: the highest that all members support. Absent while the leader runs a release before 0.4.
+    /// The feature level: the highest that all members support.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<i64>,
     /// When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no
@@ -81,6 +85,9 @@ pub struct RateLimitClusterStatus {
     /// The restore that is pending, or from which the cluster started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,
+    /// The storage class and the restart that the operator has seen last, and what remains to be replaced for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed: Option<Observed>,
     /// The operation in progress. It is recorded before its first step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,
@@ -105,6 +112,27 @@ pub struct Voters {
     pub current: i32,
     /// The number of voters that are reachable and caught up.
     pub healthy: i32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Observed {
+    /// The last value of `spec.storage.storageClassName` that has taken effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub storage_class_name: Option<String>,
+    /// The uids of the claims that had another class when it changed.
+    #[serde(default)]
+    #[schemars(length(max = 32), inner(length(max = 253)))]
+    pub outdated_claims: Vec<String>,
+    /// The time of the last `kubectl rollout restart`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub restarted_at: Option<String>,
+    /// The uids of the pods that it has yet to restart.
+    #[serde(default)]
+    #[schemars(length(max = 32), inner(length(max = 253)))]
+    pub outdated_pods: Vec<String>,
 }
 
 /// One member.
@@ -167,7 +195,7 @@ pub struct PoliciesStatus {
     /// The number of such policies; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained_count: Option<i64>,
-    /// The overrides of these policies. Absent for nodes before 0.3.
+    /// The overrides of these policies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrides: Option<OverridesStatus>,
     /// The bindings that the cluster has from the operator. Absent if there are none.
@@ -212,8 +240,8 @@ pub struct Operation {
     pub waits_for: Option<String>,
 }
 
-/// The kind of operation: `Found` (bootstrap the cluster), `ScaleUp`, `ScaleDown`, `ReplacePod`, or `ReclaimClaim`
-/// (delete the claim of a removed member).
+/// The kind of operation: `Found` (bootstrap the cluster), `ScaleUp`, `ScaleDown`, `ReplacePod`, `ReclaimClaim`
+/// (delete the claim of a removed member), or `ReplaceMember` (replace a member and its volume).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 // Docs on variants would turn the schema's enum into oneOf.
 pub enum OperationKind {
@@ -222,6 +250,7 @@ pub enum OperationKind {
     ScaleDown,
     ReplacePod,
     ReclaimClaim,
+    ReplaceMember,
 }
 
 fn hex_id(_: &mut SchemaGenerator) -> Schema {

@@ -213,6 +213,11 @@
 - name: storage_class_goes_without_volumes
   spec: {version: 0.1.0}
   old: {version: 0.1.0, storage: {storageClassName: b}}
+- name: member_to_replace
+  spec: {version: 0.1.0, replaceMembers: [{pod: edge-1, claimUID: 0b5c1f0e-7a52-4c1d-9d43-6f1e2a8b3c77}]}
+- name: member_to_replace_by_the_name_of_its_claim
+  spec: {version: 0.1.0, replaceMembers: [{pod: edge-1, claimUID: data-edge-1}]}
+  refused: 'spec.replaceMembers[0].claimUID'
 - name: retention_unknown
   spec: {version: 0.1.0, storage: {retention: {onDelete: Recycle}}}
   refused: 'Unsupported value: "Recycle"'
@@ -517,3 +522,13 @@
 - name: unknown_field_within
   spec: {version: 0.1.0, storage: {class: a}}
   refused: 'unknown field'
+- name: inherited_metadata
+  spec: {version: 0.1.0, inheritedMetadata: {labels: {team: a, app.kubernetes.io/part-of: shop}, annotations: {example.com/owner: A B}}}
+- name: inherited_label_of_the_operator
+  spec: {version: 0.6.0, inheritedMetadata: {labels: {app.kubernetes.io/managed-by: Helm}}}
+  refused: 'are reserved for the operator'
+- name: inherited_annotation_that_protects_claims
+  spec: {version: 0.6.0, inheritedMetadata: {annotations: {argocd.argoproj.io/sync-options: Prune=true}}}
+  refused: 'are reserved for the operator'
+- name: recommended_label_that_the_operator_does_not_set
+  spec: {version: 0.6.0, podTemplate: {labels: {app.kubernetes.io/version: v1}}}

@@ -108,6 +108,14 @@ impl Applier<'_> {
             }
             Step::Evict { pod, uid } => return self.evict(&names.pod(*pod), uid).await,
             Step::DeletePod { pod, uid } => self.delete::<Pod>(&names.pod(*pod), uid).await?,
+            Step::ForceDeletePod { pod, uid } => {
+                self.delete_with::<Pod>(&names.pod(*pod), uid, DeleteParams::default().grace_period(0)).await?;
+            }
+            Step::OrphanStatefulSet => {
+                if let Some(uid) = self.observation.stateful_set.as_ref().and_then(|set| set.metadata.uid.as_ref()) {
+                    self.delete_with::<StatefulSet>(&names.cluster(), uid, DeleteParams::orphan()).await?;
+                }
+            }
             Step::DeleteStatefulSet => self.delete_observed::<StatefulSet>(&names.cluster()).await?,
             Step::DeleteClaim { claim, uid } => self.delete::<PersistentVolumeClaim>(&names.claim(*claim), uid).await?,
         }
@@ -164,8 +172,12 @@ impl Applier<'_> {
 
     /// Deletes only the object with this uid, not a new one of the same name.
     async fn delete<K: Namespaced>(self, name: &str, uid: &str) -> Result<(), Error> {
+        self.delete_with::<K>(name, uid, DeleteParams::default()).await
+    }
+
+    async fn delete_with<K: Namespaced>(self, name: &str, uid: &str, params: DeleteParams) -> Result<(), Error> {
         let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
-        let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
+        let params = params.preconditions(preconditions);
         let deleted = self.api::<K>().delete(name, &params).await;
         done_or_gone(deleted, format!("deleting {} {}/{name}", K::kind(&()), self.desired.namespace))
     }

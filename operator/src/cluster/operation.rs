@@ -15,6 +15,8 @@ pub enum InFlight {
     ReplacePod(usize),
     /// The claim with this number is deleted; its member was removed.
     ReclaimClaim(usize),
+    /// The member of the pod with this number leaves, and the pod joins again with a new volume.
+    ReplaceMember(usize),
 }
 
 impl InFlight {
@@ -27,6 +29,7 @@ impl InFlight {
             OperationKind::ScaleDown => Self::ScaleDown(pod()?),
             OperationKind::ReplacePod => Self::ReplacePod(pod()?),
             OperationKind::ReclaimClaim => Self::ReclaimClaim(pod()?),
+            OperationKind::ReplaceMember => Self::ReplaceMember(pod()?),
         })
     }
 
@@ -37,12 +40,15 @@ impl InFlight {
             Self::ScaleDown(_) => OperationKind::ScaleDown,
             Self::ReplacePod(_) => OperationKind::ReplacePod,
             Self::ReclaimClaim(_) => OperationKind::ReclaimClaim,
+            Self::ReplaceMember(_) => OperationKind::ReplaceMember,
         }
     }
 
     pub fn pod(self) -> Option<usize> {
         match self {
-            Self::ScaleDown(pod) | Self::ReplacePod(pod) | Self::ReclaimClaim(pod) => Some(pod),
+            Self::ScaleDown(pod) | Self::ReplacePod(pod) | Self::ReclaimClaim(pod) | Self::ReplaceMember(pod) => {
+                Some(pod)
+            }
             Self::Bootstrap | Self::ScaleUp => None,
         }
     }

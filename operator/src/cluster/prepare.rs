@@ -8,6 +8,7 @@ use quorate_crds::cluster_status::RateLimitClusterStatus;
 use super::build::template_name;
 use super::encryption::{keep_keys_while_encrypted, plan_keys};
 use super::issuer::node_certificate;
+use super::moving_pods::moving_pods;
 use super::observe::{Observation, observe};
 use super::plan::{Plan, describe, plan};
 use super::state::ClusterState;
@@ -36,11 +37,12 @@ pub(super) fn prepare(
     before: &RateLimitClusterStatus,
     is_in_pod: bool,
 ) -> Result<Prepared, FieldError> {
-    let mut desired = desired.clone().with_running_template(observation.stateful_set.as_ref());
+    let mut desired = desired.clone().with_running_template(observation.stateful_set.as_ref(), &observation.pods);
     keep_keys_while_encrypted(&mut desired, observation.keys.keys.as_ref())?;
     let (keys, encryption) = plan_keys(&desired, observation, issued, SystemTime::now());
     let mut state = ClusterState::new(&desired.names, &desired.uid, observation, before);
     (state.encryption, state.is_operator_outside) = (encryption, !is_in_pod);
+    state.moving_pods = moving_pods(&desired, &observation.pods);
     let plan = plan(&desired, &template_name(&desired), &state);
     Ok(Prepared { desired, keys, state, plan })
 }

@@ -30,7 +30,7 @@ use super::state::ClusterState;
 use super::status::{self, StatusUpdate};
 use super::stuck_pods::StuckPods;
 use super::validate::DesiredCluster;
-use super::{CONTROLLER, capacity, conditions, key_store};
+use super::{CONTROLLER, capacity, conditions, inheritance, key_store};
 use crate::context::{ClusterObject, Context};
 use crate::error::Error;
 use crate::keys::Keys;
@@ -105,6 +105,7 @@ impl Reconciler {
         self.records.forget(key);
         self.context.metrics.forget(CLUSTER_KIND, key.to_string());
         self.context.metrics.set_backups(&key.to_string(), None, false);
+        self.context.metrics.set_data_loss(&key.to_string(), None);
         self.context.limiters.forget_keys(key);
         let (context, key) = (self.context.clone(), key.clone());
         tokio::spawn(async move {
@@ -177,7 +178,7 @@ impl Reconciler {
         state.api_error = self.records.with(key, |record| record.errors.reported(generation));
         state.capacity = capacity::reconcile(&self.context, desired, &observation, &before, plan.pods.is_some()).await;
         let stuck = StuckPods { context: &self.context, records: &self.records, desired, observation: &observation };
-        state.stuck_pod = Box::pin(stuck.explain(&state, &before)).await;
+        Box::pin(stuck.explain(&mut state, &before)).await;
         self.remember(key, &before, &observation, &state, &mut plan);
         let backups = Backups {
             context: &self.context,
@@ -306,6 +307,7 @@ impl Reconciler {
         let do_backups_fail = set_backed_up(&mut update, cluster, &now());
         context.metrics.set_conditions(CLUSTER_KIND, key.to_string(), &update.status.conditions);
         context.metrics.set_backups(&key.to_string(), update.status.backup.as_ref(), do_backups_fail);
+        context.metrics.set_data_loss(&key.to_string(), Some(&update.status));
         // The status of the policies belongs to another field manager.
         let next = RateLimitClusterStatus { policies: before.policies.clone(), ..update.status.clone() };
         if next == *before {
@@ -333,6 +335,13 @@ async fn act(
     }
     if let Some(pods) = plan.pods {
         applier.apply_objects(state.size(pods)).await?;
+    }
+    if plan.pods.is_some() {
+        let updated = inheritance::update(applier.context, applier.desired, applier.observation).await;
+        // A refused label must not delay a repair.
+        if plan.step.is_none() {
+            updated?;
+        }
     }
     let Some(next) = &plan.step else { return Ok(None) };
     tracing::info!(cluster = %key, operation = ?plan.operation, "{next}");

@@ -3,7 +3,7 @@
 //! CRD, and is reported as `InvalidSpec`.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::PodTemplateSpec;
+use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use kube::{Resource, ResourceExt as _};
 use quorate_crds::cluster::{CLUSTER_NAME_BYTES_MAX, PEERS_SUFFIX, REPLICAS_MAX};
 use quorate_crds::cluster_backup::{RESTORE_ANNOTATION, RestoreRequest};
@@ -41,8 +41,9 @@ impl DesiredCluster {
 
     /// The same cluster with the template generation of its running pods. The generation changes only with the version
     /// or when the user asks for it, never because another version of the operator takes over.
-    pub fn with_running_template(mut self, running: Option<&StatefulSet>) -> Self {
-        let Some(template) = running.map(|set| &set.spec.template) else { return self };
+    pub fn with_running_template(mut self, running: Option<&StatefulSet>, pods: &[Pod]) -> Self {
+        let template = running.map(|set| set.spec.template.clone()).or_else(|| self.template_of_pods(pods));
+        let Some(template) = &template else { return self };
         if self.spec.pod_template.generation.is_some() {
             return self;
         }
@@ -58,6 +59,14 @@ impl DesiredCluster {
             Ok(_) => {}
         }
         self
+    }
+
+    /// The pods outlive a `StatefulSet` that is replaced. During an upgrade, those with the new version have its template.
+    fn template_of_pods(&self, pods: &[Pod]) -> Option<PodTemplateSpec> {
+        let staying = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+        staying
+            .map(|pod| PodTemplateSpec { metadata: Some(pod.metadata.clone()), spec: pod.spec.clone() })
+            .max_by_key(|template| version_of(template) == Some(self.spec.version.as_str()))
     }
 }
 
@@ -217,7 +226,7 @@ mod tests {
             }}});
             let metadata = json!({"name": "edge", "namespace": "shop", "uid": "u"});
             let desired = read(&metadata, &spec).unwrap();
-            desired.with_running_template(Some(&serde_json::from_value(set).unwrap())).template_generation.number()
+            desired.with_running_template(Some(&serde_json::from_value(set).unwrap()), &[]).template_generation.number()
         };
         let spec = || json!({"version": "0.2.0"});
         for same in ["r:0.2.0", "r.example:5000/r:0.2.0", "r:0.2.0@sha256:1f", "r.example:5000/r@sha256:1f"] {
@@ -227,6 +236,15 @@ mod tests {
         assert_eq!(after(None, "r:0.1.9", spec()), 2, "the version changes");
         let asked = json!({"version": "0.2.0", "podTemplate": {"generation": 2}});
         assert_eq!(after(None, "r:0.2.0", asked), 2, "the user chooses it");
+    }
+
+    #[test]
+    fn pods_keep_their_generation_while_the_stateful_set_is_replaced() {
+        let pod = json!({"spec": {"containers": [{"name": "limiter", "image": "r:0.2.0"}]}});
+        let metadata = json!({"name": "edge", "namespace": "shop", "uid": "u"});
+        let desired = read(&metadata, &json!({"version": "0.2.0"})).unwrap();
+        let desired = desired.with_running_template(None, &[serde_json::from_value(pod).unwrap()]);
+        assert_eq!(desired.template_generation, Generation::One);
     }
 
     #[test]
@@ -241,7 +259,7 @@ mod tests {
             (json!({"version": "0.2.0", "tls": {}, "podTemplate": {"generation": 2}}), 0),
         ] {
             let desired = read(&json!({"name": "edge", "namespace": "shop", "uid": "u"}), &spec).unwrap();
-            assert_eq!(desired.with_running_template(Some(&set)).unknown.len(), unknown, "{spec}");
+            assert_eq!(desired.with_running_template(Some(&set), &[]).unknown.len(), unknown, "{spec}");
         }
     }
 

@@ -3,13 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec};
+use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::api::resource;
-use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
+use kube::{Api, ResourceExt as _};
 use quorate_crds::quantity::Quantity;
 use serde_json::json;
 
+use super::build::claim_template;
 use super::validate::DesiredCluster;
 use crate::context::Context;
 use crate::error::{Error, done_or_gone};
@@ -68,6 +71,31 @@ pub(super) async fn expand(
         volumes.growing.push(format!("{name} has {actual}{detail}"));
     }
     volumes
+}
+
+/// Whether the spec changes the storage class to one that does not exist. An operator that is limited to namespaces may
+/// not read classes, and assumes that it does.
+pub(super) async fn is_class_missing(
+    context: &Context,
+    desired: &DesiredCluster,
+    set: Option<&StatefulSet>,
+    claims: &[PersistentVolumeClaim],
+) -> Result<bool, Error> {
+    let Some(class) = &desired.spec.storage.storage_class_name else { return Ok(false) };
+    let has_class = |spec: &PersistentVolumeClaimSpec| spec.storage_class_name.as_ref() == Some(class);
+    // Volumes that were created by hand can have a class for which there is no object.
+    let mut bound = claims.iter().filter(|claim| actual(claim).is_some()).filter_map(|claim| claim.spec.as_ref());
+    if !context.namespaces.is_empty() || set.and_then(claim_template).is_none_or(has_class) || bound.any(has_class) {
+        return Ok(false);
+    }
+    // The name becomes part of a URL.
+    if !class.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte)) {
+        return Ok(true);
+    }
+    match Api::<StorageClass>::all(context.client.clone()).get_metadata_opt(class).await {
+        Err(kube::Error::Api(status)) if status.code == 403 => Ok(false),
+        found => found.map(|found| found.is_none()).map_err(Error::api(format!("reading StorageClass {class}"))),
+    }
 }
 
 /// A retained claim of a removed pod grows when a pod uses it again.

@@ -3,11 +3,13 @@
 //! small model.
 //!
 //! An operation is recorded in the status before its first step, and completed before another begins, even if the spec
-//! changes in the meantime. Only steps that remove a pod can do harm, so each of them first checks that the cluster
-//! keeps its majority without it.
+//! changes in the meantime. Only the replacement of a member interrupts it. Each step that removes a pod or a member
+//! first checks that the cluster keeps its majority without it.
 
 mod bootstrap;
+mod observed;
 mod outlook;
+mod replace_member;
 mod restore;
 mod rollout;
 mod scale;
@@ -18,12 +20,14 @@ mod tidy;
 use std::collections::BTreeSet;
 
 use quorate_crds::Reason;
+use quorate_crds::cluster_status::Observed;
 
 use super::operation::InFlight;
 use super::ownership::Ownership;
-use super::state::{ClusterState, MemberState, Membership};
+use super::state::{ClusterState, MemberState, Obstacle};
 use super::validate::{DesiredCluster, voters_of};
 
+pub use observed::observed;
 pub use outlook::describe;
 pub use step::Step;
 
@@ -65,7 +69,7 @@ impl Plan {
 
 /// `template` is the name of the template for new pods ([`super::build::template_name`]).
 pub fn plan(desired: &DesiredCluster, template: &str, state: &ClusterState) -> Plan {
-    let planner = ClusterPlanner { desired, template, state };
+    let planner = ClusterPlanner::new(desired, template, state);
     let mut plan = if desired.deleting {
         // Kubernetes deletes the objects that the cluster owns, including claims if they should be deleted.
         Plan::unchanged(None, Reason::Deleting)
@@ -89,9 +93,14 @@ struct ClusterPlanner<'a> {
     desired: &'a DesiredCluster,
     template: &'a str,
     state: &'a ClusterState,
+    observed: Observed,
 }
 
-impl ClusterPlanner<'_> {
+impl<'a> ClusterPlanner<'a> {
+    fn new(desired: &'a DesiredCluster, template: &'a str, state: &'a ClusterState) -> Self {
+        Self { desired, template, state, observed: observed(desired, state).unwrap_or_default() }
+    }
+
     /// While an object of someone else has a name that the cluster needs, nothing is changed.
     fn name_conflict(&self) -> Option<Plan> {
         let conflict = self.state.name_conflict.as_ref()?;
@@ -115,9 +124,21 @@ impl ClusterPlanner<'_> {
 
     /// For a bootstrapped cluster: continues the operation in progress, or starts the most urgent one.
     fn operate(&self) -> Plan {
-        let current = self.state.operation.and_then(|operation| self.continue_operation(operation));
-        let next = current.or_else(|| self.tidy()).or_else(|| self.scale()).or_else(|| self.roll_out());
-        next.unwrap_or_else(|| self.steady())
+        let mut plan = self
+            .change_claim_template()
+            .or_else(|| self.replace_next_member())
+            .or_else(|| self.continue_operation(self.state.operation?))
+            .or_else(|| self.tidy())
+            .or_else(|| self.scale())
+            .or_else(|| self.report_held_replacement())
+            .or_else(|| self.roll_out())
+            .or_else(|| self.report_held_class())
+            .unwrap_or_else(|| self.steady());
+        // An operation may be waiting for a pod that got a new claim.
+        if plan.pods.is_some() && plan.step.is_none() {
+            plan.step = self.accept_new_claim();
+        }
+        plan
     }
 
     /// The plan for the operation in progress; `None` if it is complete.
@@ -130,7 +151,8 @@ impl ClusterPlanner<'_> {
             }),
             InFlight::ScaleUp => self.scale_up(),
             InFlight::ScaleDown(pod) => self.scale_down(pod),
-            InFlight::ReplacePod(pod) => self.replace(pod),
+            InFlight::ReplacePod(pod) => self.replace_pod(pod),
+            InFlight::ReplaceMember(pod) => self.finish_replacement(pod),
             InFlight::ReclaimClaim(claim) => self.reclaim(claim),
         }
     }
@@ -145,13 +167,15 @@ impl ClusterPlanner<'_> {
             !self.is_being_removed(**ordinal) && (!has_leader || self.state.pods.contains_key(ordinal))
         };
         let voters = self.state.voters.values().filter(is_needed).max().map_or(0, |ordinal| ordinal + 1);
-        self.state.replicas.unwrap_or(0).max(self.desired.replicas).max(voters)
+        // Pods outlive a `StatefulSet` that is replaced.
+        let orphans = || self.state.pods.iter().rfind(|(_, pod)| !pod.terminating).map_or(0, |(last, _)| last + 1);
+        self.state.replicas.unwrap_or_else(orphans).max(self.desired_pods()).max(voters)
     }
 
     /// Whether this pod is being removed, and the other voters can decide or at least elect a leader.
     fn is_being_removed(&self, ordinal: usize) -> bool {
         let others = self.state.responding_voters().filter(|voter| *voter != ordinal).count();
-        self.state.operation == Some(InFlight::ScaleDown(ordinal))
+        matches!(self.state.operation, Some(InFlight::ScaleDown(pod) | InFlight::ReplaceMember(pod)) if pod == ordinal)
             && (self.state.membership.is_some() || 2 * others > self.state.voters.len())
     }
 
@@ -190,9 +214,34 @@ impl ClusterPlanner<'_> {
             Some(pod) if pod.node.is_some() => {
                 plan.waiting(Reason::WaitingForMembers, format!("pod {name} to become a healthy member"))
             }
+            Some(pod) if pod.obstacle == Some(Obstacle::VolumeElsewhere) => {
+                let remedy = if self.can_spare(ordinal) {
+                    format!("To move it, run {}", self.replace_command(ordinal))
+                } else {
+                    "That node must be available, and spec.placement must allow it".to_owned()
+                };
+                let what = format!("pod {name} to be scheduled on the node of its volume. {remedy}");
+                plan.waiting(Reason::WaitingForPods, what)
+            }
             Some(_) => plan.waiting(Reason::WaitingForPods, format!("pod {name} to start")),
             None => plan.waiting(Reason::WaitingForPods, format!("pod {name} to be created")),
         }
+    }
+
+    /// What to wait for while a pod is removed for good. Kubernetes never confirms that on a dead machine.
+    fn pod_to_stop(&self, ordinal: usize) -> String {
+        let name = self.desired.names.pod(ordinal);
+        if self.state.pods.get(&ordinal).is_some_and(|pod| pod.obstacle == Some(Obstacle::MachineDown)) {
+            return format!("pod {name} to stop. If its node stays down, run `kubectl delete pod {name} --force`");
+        }
+        format!("pod {name} to stop")
+    }
+
+    /// Waits until as many members vote as the pods allow; `None` if they do.
+    fn wait_for_voters(&self, plan: Plan) -> Option<Plan> {
+        let voters = self.state.members().filter(|member| member.voter).count();
+        let due = voters_of(self.pods());
+        (voters < due).then(|| plan.waiting(Reason::WaitingForMembers, format!("{due} voters; there are {voters}")))
     }
 
     fn delete_stuck_pod(&self) -> Option<Step> {
@@ -208,15 +257,18 @@ impl ClusterPlanner<'_> {
         let pod = self.state.pods.get(&ordinal).filter(|pod| pod.ready && !pod.terminating);
         let Some(node) = pod.and_then(|pod| pod.node.as_ref()) else { return false };
         let member = self.state.membership.as_ref().and_then(|membership| membership.member(node.id));
-        member.is_some_and(MemberState::healthy)
+        member.is_some_and(|member| member.healthy() && !member.leaving)
     }
 
-    /// The voters that are lost when this pod is removed: that of its node, and any with its name.
-    fn voters_of_pod(&self, ordinal: usize) -> impl Iterator<Item = u64> {
+    /// The members that are lost when this pod is removed: that of its node, and any with its name.
+    fn members_of_pod(&self, ordinal: usize) -> impl Iterator<Item = &MemberState> {
         let name = self.desired.names.pod(ordinal);
         let node = self.state.pods.get(&ordinal).and_then(|pod| pod.node.as_ref()).map(|node| node.id);
-        let voters = self.state.membership.iter().flat_map(Membership::voters);
-        voters.filter(move |member| member.name == name || Some(member.id) == node).map(|member| member.id)
+        self.state.members().filter(move |member| member.name == name || Some(member.id) == node)
+    }
+
+    fn voters_of_pod(&self, ordinal: usize) -> impl Iterator<Item = u64> {
+        self.members_of_pod(ordinal).filter(|member| member.voter).map(|member| member.id)
     }
 
     /// Whether the voters keep a healthy majority without this pod. A single voter never has one: its cluster is

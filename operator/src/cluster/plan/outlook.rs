@@ -2,7 +2,6 @@
 //! of the operator depends on it.
 
 use quorate_crds::Reason;
-use quorate_crds::cluster::RolloutStrategy;
 use quorate_crds::cluster_status::NEXT_STEPS_MAX;
 
 use super::{ClusterPlanner, ClusterState, DesiredCluster, Plan, Step};
@@ -13,13 +12,14 @@ enum PodChange {
     ScaleTo(usize),
     Remove(usize),
     Replace(usize),
+    ReplaceMember(usize),
 }
 
 /// All steps of a plan that is not applied yet, each with what blocks it now.
 pub fn describe(desired: &DesiredCluster, template: &str, state: &ClusterState, plan: &Plan) -> String {
     let mut lines = Vec::new();
     for (before, (step, mut blockers)) in
-        (ClusterPlanner { desired, template, state }).steps(plan).into_iter().enumerate()
+        ClusterPlanner::new(desired, template, state).steps(plan).into_iter().enumerate()
     {
         if before > 0 {
             blockers.insert(0, format!("step {before}"));
@@ -59,9 +59,10 @@ impl ClusterPlanner<'_> {
     fn changes(&self, pods: usize) -> Vec<PodChange> {
         let desired = self.desired.replicas;
         let scale = self.state.replicas.is_some_and(|replicas| replicas < pods).then_some(PodChange::ScaleTo(pods));
-        let outdated = self.rollout_order().into_iter().filter(|pod| *pod < desired);
+        let outdated = self.rollout_order().into_iter().filter(|pod| *pod < desired && !self.is_due(*pod));
         scale
             .into_iter()
+            .chain(self.replacement_order().into_iter().map(PodChange::ReplaceMember))
             .chain((desired..pods).rev().map(PodChange::Remove))
             .chain(outdated.map(PodChange::Replace))
             .collect()
@@ -71,6 +72,7 @@ impl ClusterPlanner<'_> {
         match change {
             PodChange::ScaleTo(pods) => format!("scale to {pods} pods"),
             PodChange::Remove(pod) => format!("remove pod {}", self.desired.names.pod(pod)),
+            PodChange::ReplaceMember(pod) => format!("replace member {} and its volume", self.desired.names.pod(pod)),
             PodChange::Replace(pod) => format!("replace pod {}", self.desired.names.pod(pod)),
         }
     }
@@ -99,6 +101,10 @@ impl ClusterPlanner<'_> {
                 _ if steps.is_empty() && plan.pods.is_some() && !plan.waits_for.is_empty() => {
                     vec![plan.waits_for.clone()]
                 }
+                PodChange::ReplaceMember(pod) => {
+                    let held = self.hold_replacement(pod).filter(|_| index == 0);
+                    held.map(|held| held.waits_for).into_iter().filter(|what| !what.is_empty()).collect()
+                }
                 PodChange::Remove(pod) => self.blocker_of_removal(pod).into_iter().collect(),
                 PodChange::Replace(pod) => self.blockers_of_replacement(pod, &changes[..index]),
             };
@@ -122,7 +128,10 @@ impl ClusterPlanner<'_> {
 
     fn blockers_of_replacement(&self, pod: usize, earlier: &[PodChange]) -> Vec<String> {
         let names = &self.desired.names;
-        if self.desired.spec.rollout.strategy == RolloutStrategy::Manual {
+        if let Some(held) = self.hold_restart(pod) {
+            return vec![held.waits_for];
+        }
+        if !self.is_automatic() {
             return vec![format!("pod {} to be deleted by hand", names.pod(pod))];
         }
         if self.is_stuck(pod) {

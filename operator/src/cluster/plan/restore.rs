@@ -13,7 +13,7 @@ impl ClusterPlanner<'_> {
     pub(super) fn stop_for_restore(&self) -> Option<Plan> {
         self.desired.restore_request.as_ref().filter(|request| request.phase == RestorePhase::Stop)?;
         let what = match self.state.pods.keys().next() {
-            Some(&pod) => format!("pod {} to stop", self.desired.names.pod(pod)),
+            Some(&pod) => self.pod_to_stop(pod),
             None => "`kubectl quorate restore` or `recover` to delete the old claims".to_owned(),
         };
         Some(Plan::new(None, 0, Reason::Restoring).waiting(Reason::Restoring, what))

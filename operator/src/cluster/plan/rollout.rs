@@ -8,50 +8,81 @@ use quorate_crds::cluster::RolloutStrategy;
 
 use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::state::PodState;
+use crate::cluster::validate::voters_of;
 
 impl ClusterPlanner<'_> {
     /// Replaces pods with another template: unhealthy pods first, then learners, voters and the leader.
     pub(super) fn roll_out(&self) -> Option<Plan> {
         let order = self.rollout_order();
         let first = *order.first()?;
-        if self.desired.spec.rollout.strategy == RolloutStrategy::Manual {
-            let plan = Plan::new(None, self.pods(), Reason::RollingOut);
-            let what = format!("pod {} to be deleted by hand", self.desired.names.pod(first));
-            return Some(plan.waiting(Reason::WaitingForPerson, what));
+        if self.is_automatic() {
+            return self.replace_pod(first);
         }
-        self.replace(first)
+        let plan = Plan::new(None, self.pods(), Reason::RollingOut);
+        let what = format!("pod {} to be deleted by hand", self.desired.names.pod(first));
+        Some(self.hold_restart(first).unwrap_or_else(|| plan.waiting(Reason::WaitingForPerson, what)))
+    }
+
+    pub(super) fn is_automatic(&self) -> bool {
+        self.desired.spec.rollout.strategy == RolloutStrategy::Automatic
     }
 
     pub(super) fn rollout_order(&self) -> Vec<usize> {
-        let rank = |ordinal| {
-            if !self.is_healthy(ordinal) {
-                0
-            } else if self.voters_of_pod(ordinal).next().is_none() {
-                1
-            } else {
-                2 + u8::from(self.leads(ordinal))
-            }
-        };
-        let outdated = self.state.pods.iter().filter(|(_, pod)| pod.template != self.template);
+        let outdated = self.state.pods.iter().filter(|(_, pod)| self.is_outdated(pod));
         let mut order: Vec<_> = outdated.map(|(ordinal, _)| *ordinal).collect();
-        order.sort_by_cached_key(|ordinal| (rank(*ordinal), Reverse(*ordinal)));
+        order.sort_by_cached_key(|ordinal| (self.rank(*ordinal), Reverse(*ordinal)));
         order
     }
 
+    /// The lower, the less the cluster misses this pod.
+    pub(super) fn rank(&self, ordinal: usize) -> u8 {
+        if !self.is_healthy(ordinal) {
+            0
+        } else if self.voters_of_pod(ordinal).next().is_none() {
+            1
+        } else {
+            2 + u8::from(self.leads(ordinal))
+        }
+    }
+
+    fn is_outdated(&self, pod: &PodState) -> bool {
+        pod.template != self.template || self.observed.outdated_pods.contains(&pod.uid)
+    }
+
+    /// The plan while any pod's data is at risk, or this restart might leave the cluster without a voter for good.
+    pub(super) fn hold_restart(&self, ordinal: usize) -> Option<Plan> {
+        if let Some(deleted) = (0..self.pods()).find(|pod| self.is_claim_deleted(*pod)) {
+            return Some(self.wait_for_lasting_claim(deleted));
+        }
+        let is_only_voter = self.state.voters.values().eq([&ordinal]) && voters_of(self.desired.replicas) == 1;
+        (is_only_voter && self.state.moving_pods.contains(&ordinal)).then(|| {
+            let name = self.desired.names.pod(ordinal);
+            let why = format!(
+                "the volume of the only voter may not fit the new spec.placement. If it does, you can delete pod {name} \
+                 instead"
+            );
+            self.ask_for_replacement(ordinal, &why)
+        })
+    }
+
     /// Complete when the pod has the current template and is healthy, so a broken template stops at its first pod.
-    pub(super) fn replace(&self, ordinal: usize) -> Option<Plan> {
-        if ordinal >= self.pods() {
+    pub(super) fn replace_pod(&self, ordinal: usize) -> Option<Plan> {
+        // The replacement of its member also brings a new pod.
+        if ordinal >= self.pods() || self.is_due(ordinal) {
             return None;
         }
         let plan = Plan::new(Some(InFlight::ReplacePod(ordinal)), self.pods(), Reason::RollingOut);
         let Some(pod) = self.state.pods.get(&ordinal).filter(|pod| !pod.terminating) else {
             return Some(self.wait_for_pod(plan, ordinal));
         };
-        if pod.template == self.template {
+        if !self.is_outdated(pod) {
             return (!self.is_healthy(ordinal)).then(|| self.wait_for_pod(plan, ordinal));
         }
         if self.is_stuck(ordinal) {
             return Some(plan.with_step(Step::DeletePod { pod: ordinal, uid: pod.uid.clone() }));
+        }
+        if let Some(held) = self.hold_restart(ordinal) {
+            return Some(held);
         }
         // It has become the leader since it was chosen.
         if self.leads(ordinal) && self.rollout_order().first() != Some(&ordinal) {
@@ -68,14 +99,17 @@ impl ClusterPlanner<'_> {
     }
 
     /// Whether the pod will not recover by waiting and can be deleted safely: it is not ready, its members are
-    /// unreachable, and it was either created from another template (a `StatefulSet` would keep it forever,
-    /// kubernetes#67250) or is needed again after it was removed from the cluster.
+    /// unreachable, and no deleted claim goes with it. It is outdated (a `StatefulSet` would keep it forever,
+    /// kubernetes#67250), is needed again after it was removed from the cluster, or waits for a claim that is gone.
     pub(super) fn is_stuck(&self, ordinal: usize) -> bool {
         self.state.pods.get(&ordinal).filter(|pod| !pod.ready && !pod.terminating).is_some_and(|pod| {
-            let is_automatic = self.desired.spec.rollout.strategy == RolloutStrategy::Automatic;
-            let is_outdated = is_automatic && pod.template != self.template;
-            let is_retired = pod.node.as_ref().is_some_and(|node| node.retired);
-            (is_outdated || is_retired && ordinal < self.desired.replicas) && self.is_unreachable(ordinal, pod)
+            let is_outdated = self.is_automatic() && self.is_outdated(pod);
+            let is_retired = pod.node.as_ref().is_some_and(|node| node.retired) && ordinal < self.desired_pods();
+            let has_no_claim =
+                self.state.was_bootstrapped && pod.is_unschedulable && !self.state.claims.contains_key(&ordinal);
+            (is_outdated || is_retired || has_no_claim)
+                && self.is_unreachable(ordinal, pod)
+                && !self.is_claim_deleted(ordinal)
         })
     }
 

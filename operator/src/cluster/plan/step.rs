@@ -42,12 +42,20 @@ pub enum Step {
         pod: usize,
         uid: String,
     },
+    /// Delete this pod without waiting for its machine, which may be dead. Its member has left, so a process that still
+    /// runs cannot vote.
+    ForceDeletePod {
+        pod: usize,
+        uid: String,
+    },
     DeleteClaim {
         claim: usize,
         uid: String,
     },
     /// Delete the observed `StatefulSet`, which has neither pods nor claims, because its claim template cannot change.
     DeleteStatefulSet,
+    /// Delete the observed `StatefulSet` and keep its pods, which the next one adopts.
+    OrphanStatefulSet,
 }
 
 impl fmt::Display for Step {
@@ -63,6 +71,8 @@ impl fmt::Display for Step {
             Self::Decommission { id } => write!(f, "decommission member {id:016x}"),
             Self::Evict { pod, .. } => write!(f, "evict pod {pod}"),
             Self::DeletePod { pod, .. } => write!(f, "delete pod {pod}, which is not ready"),
+            Self::ForceDeletePod { pod, .. } => write!(f, "delete pod {pod}, whose member has left"),
+            Self::OrphanStatefulSet => f.write_str("replace the StatefulSet and keep its pods"),
             Self::DeleteClaim { claim, .. } => write!(f, "delete claim {claim}"),
             Self::DeleteStatefulSet => f.write_str("replace the StatefulSet"),
         }

@@ -1,19 +1,79 @@
-//! Applies a corrected size or class while no volume exists. The claim template of a `StatefulSet` cannot change, so its
-//! pods, its unbound claims and the `StatefulSet` itself are deleted, in this order. The outdated template is the last to
-//! go, so an operator that was interrupted continues.
+//! Applies another size, class or inherited metadata to the claim template. It cannot change, so the `StatefulSet` is replaced.
 
 use quorate_crds::Reason;
 
 use super::{ClusterPlanner, Plan, Step};
+use crate::inherited;
 
 impl ClusterPlanner<'_> {
-    /// `None` as soon as any claim may have data.
+    /// Gives the template of a running cluster the class and the metadata of the spec. The pods keep running.
+    pub(super) fn change_claim_template(&self) -> Option<Plan> {
+        let reason = Reason::ChangingStorage;
+        let operation = self.state.operation;
+        if self.state.is_set_terminating {
+            let what = format!("StatefulSet {} to be deleted", self.desired.names.cluster());
+            return Some(Plan::unchanged(operation, reason).waiting(reason, what));
+        }
+        let Some(replicas) = self.state.replicas else {
+            let has_orphans = self.state.pods.values().any(|pod| !pod.terminating);
+            return has_orphans.then(|| Plan::new(operation, self.pods(), reason));
+        };
+        // No pod is added now, because it would get the old class.
+        let plan = Plan::new(operation, replicas, reason).with_step(Step::OrphanStatefulSet);
+        let is_due = if self.is_template_metadata_outdated() {
+            // Orphaning updates the pods, which an admission policy may refuse until they have the new labels. It may
+            // also refuse new claims, though, and then no rollout gets that far.
+            self.rollout_order().is_empty() || (0..replicas).any(|pod| !self.state.claims.contains_key(&pod))
+        } else {
+            self.is_template_class_outdated()
+        };
+        (is_due && !self.state.is_class_missing).then_some(plan)
+    }
+
+    fn is_template_metadata_outdated(&self) -> bool {
+        let desired = inherited::record(&self.desired.spec.inherited_metadata);
+        self.state.claim_template.as_ref().is_some_and(|template| template.inherited != desired)
+    }
+
+    fn is_template_class_outdated(&self) -> bool {
+        let class = &self.desired.spec.storage.storage_class_name;
+        self.state.claim_template.as_ref().is_some_and(|template| template.class != *class)
+    }
+
+    /// Whether this pod needs a claim of the new class, and can get one. A pod that is only added for a replacement
+    /// needs just any volume.
+    pub(super) fn has_outdated_class(&self, ordinal: usize) -> bool {
+        let Some(claim) = self.state.claims.get(&ordinal) else { return false };
+        self.observed.outdated_claims.contains(&claim.uid)
+            && !self.is_template_class_outdated()
+            && (ordinal < self.desired.replicas || claim.is_blank && ordinal < self.desired_pods())
+    }
+
+    /// Reports a change of the class that waits for the user.
+    pub(super) fn report_held_class(&self) -> Option<Plan> {
+        let class = self.desired.spec.storage.storage_class_name.as_ref()?;
+        let steady = self.steady();
+        if steady.step.is_some() || self.state.membership.is_none() {
+            return None;
+        }
+        if self.state.is_class_missing {
+            return Some(
+                steady.waiting(Reason::StorageClassMissing, format!("StorageClass {class}, which was not found")),
+            );
+        }
+        let outdated = (0..self.pods()).filter(|pod| self.has_outdated_class(*pod));
+        let next = outdated.min_by_key(|pod| self.rank(*pod))?;
+        Some(self.ask_for_replacement(next, "its volume has another class, and spec.rollout.strategy is Manual"))
+    }
+
+    /// Applies a corrected size or class while no volume exists; `None` as soon as any claim may have data. Deletes the
+    /// pods, the claims and the `StatefulSet`. The outdated template goes last, so an interrupted operator continues.
     pub(super) fn change_storage(&self) -> Option<Plan> {
         let (template, storage) = (self.state.claim_template.as_ref()?, &self.desired.spec.storage);
         let size = storage.size.value();
         // The template of a cluster whose volumes have grown is too small, and works all the same.
         let is_size_outdated = template.size_bytes > size || template.size_bytes < size && !self.state.was_bootstrapped;
-        let is_outdated = is_size_outdated || template.class != storage.storage_class_name;
+        let is_outdated = is_size_outdated || self.is_template_class_outdated() || self.is_template_metadata_outdated();
         if !is_outdated || self.state.claims.values().any(|claim| !claim.is_blank || claim.cluster.is_some()) {
             return None;
         }

@@ -10,17 +10,20 @@ use crate::cluster::state::{ClaimState, MemberState};
 impl ClusterPlanner<'_> {
     /// Changes that need no operation, because they are complete after one step.
     pub(super) fn tidy(&self) -> Option<Plan> {
-        let cluster = self.state.cluster_id()?;
-        let step = self
-            .replaced_member(cluster)
-            .map(|id| Step::Decommission { id })
-            .or_else(|| self.mark_claim(cluster))
-            .or_else(|| self.member_without_pod().map(|id| Step::Decommission { id }));
+        self.state.cluster_id()?;
+        let step = self.accept_new_claim().or_else(|| self.member_without_pod().map(|id| Step::Decommission { id }));
         match step {
             // The reason is not `Steady`, because the spec may require an operation next.
             Some(step) => Some(Plan::new(None, self.pods(), Reason::Tidying).with_step(step)),
             None => self.reclaim(self.state.claims.keys().copied().find(|claim| self.may_reclaim(*claim))?),
         }
+    }
+
+    /// Removes the member that a pod had before its new claim, and annotates the claim. Safe during any operation.
+    pub(super) fn accept_new_claim(&self) -> Option<Step> {
+        let cluster = self.state.cluster_id()?;
+        let old = self.replaced_member(cluster).or_else(|| self.member_that_holds_up_operation(cluster));
+        old.map(|id| Step::Decommission { id }).or_else(|| self.mark_claim(cluster))
     }
 
     /// Adds the missing annotations for Argo CD to a claim. Its other annotations stay unchanged.
@@ -69,6 +72,16 @@ impl ClusterPlanner<'_> {
         })
     }
 
+    /// The old member of the pod that the operation has stopped, if that pod came back with a new claim. Autopilot would
+    /// first wait for the old member to return. The new node is invited already, so they are still swapped in one step.
+    fn member_that_holds_up_operation(&self, cluster: &str) -> Option<u64> {
+        let ordinal = self.state.operation?.pod()?;
+        let is_invited = self.state.pods.get(&ordinal)?.node.as_ref()?.cluster.as_deref() == Some(cluster);
+        let is_new = self.state.claims.get(&ordinal)?.cluster.is_none();
+        let old = self.predecessor(ordinal).filter(|old| !old.reachable && !old.leaving)?;
+        (is_invited && is_new).then_some(old.id)
+    }
+
     /// Whether the claim is not annotated with a cluster, and its node has data of this cluster.
     fn is_new_claim(&self, ordinal: usize, cluster: &str) -> bool {
         let node = self.state.pods.get(&ordinal).and_then(|pod| pod.node.as_ref());
@@ -95,15 +108,19 @@ impl ClusterPlanner<'_> {
         })
     }
 
-    /// Whether the claim is unused: its number is beyond all pods, it has no pod and no member, it contains data of
-    /// this cluster, and `storage.retention` allows its deletion.
+    /// Whether the claim is unused: its number is beyond all pods, it has no pod and no member, and it either never
+    /// got a volume, or contains data of this cluster that `storage.retention` allows to delete.
     fn may_reclaim(&self, claim: usize) -> bool {
         let name = self.desired.names.pod(claim);
-        self.desired.spec.storage.retention.on_scale_down == RetentionPolicy::Delete
-            && claim >= self.pods()
+        let may_delete_data = self.desired.spec.storage.retention.on_scale_down == RetentionPolicy::Delete;
+        let is_disposable = |state: &ClaimState| match state.cluster.as_deref() {
+            None => state.is_blank,
+            cluster => may_delete_data && cluster == self.state.cluster_id(),
+        };
+        claim >= self.pods()
             && !self.state.pods.contains_key(&claim)
             && self.state.membership.as_ref().is_some_and(|m| m.members.iter().all(|member| member.name != name))
             && self.state.cluster_id().is_some()
-            && self.state.claims.get(&claim).is_some_and(|state| state.cluster.as_deref() == self.state.cluster_id())
+            && self.state.claims.get(&claim).is_some_and(is_disposable)
     }
 }

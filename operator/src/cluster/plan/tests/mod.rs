@@ -10,9 +10,11 @@ use crate::cluster::validate::{validate, voters_of};
 
 mod bootstrap;
 mod outlook;
+mod replace_member;
 mod restore;
 mod rollout;
 mod scale;
+mod storage;
 mod tidy;
 
 const NEW: &str = "new";
@@ -48,6 +50,7 @@ fn running(pods: usize, template: &str) -> ClusterState {
         voter: ordinal < voters_of(pods),
         reachable: true,
         caught_up: true,
+        leaving: false,
         version: None,
     };
     ClusterState {
@@ -58,7 +61,7 @@ fn running(pods: usize, template: &str) -> ClusterState {
                     NodeState { id: id(ordinal), cluster: Some("c1".to_owned()), has_data: true, retired: false };
                 let uid = format!("uid-{ordinal}");
                 let template = template.to_owned();
-                (ordinal, PodState { uid, template, ready: true, terminating: false, node: Some(node) })
+                (ordinal, PodState { uid, template, ready: true, node: Some(node), ..PodState::default() })
             })
             .collect(),
         claims: (0..pods).map(|ordinal| (ordinal, claim(ordinal, Some("c1")))).collect(),
@@ -76,6 +79,7 @@ fn claim(ordinal: usize, cluster: Option<&str>) -> ClaimState {
         uid: format!("claim-{ordinal}"),
         cluster,
         is_blank: false,
+        class: None,
         is_protected_from_argo_cd: true,
         is_deleted_with_cluster: false,
         terminating: false,
@@ -109,6 +113,17 @@ fn invite(state: &mut ClusterState, ordinal: usize) {
 
 fn member(state: &mut ClusterState, ordinal: usize) -> &mut MemberState {
     &mut state.membership.as_mut().unwrap().members[ordinal]
+}
+
+/// The node of this pod answers nobody.
+fn stop(state: &mut ClusterState, ordinal: usize) {
+    pod(state, ordinal).ready = false;
+    pod(state, ordinal).node = None;
+    member(state, ordinal).reachable = false;
+}
+
+fn decommission(ordinal: usize) -> Step {
+    Step::Decommission { id: 16 + ordinal as u64 }
 }
 
 fn evict(ordinal: usize) -> Step {

@@ -127,3 +127,32 @@ fn removed_pod_that_is_needed_again_is_restarted() {
     state.voters = voters(1);
     assert_eq!(plan(&three(), NEW, &state).step, Some(delete(2)));
 }
+
+#[test]
+fn rollout_restart_replaces_each_pod_unless_it_precedes_this_operator() {
+    let mut state = ClusterState { restarted_at: Some("monday".to_owned()), ..running(3, NEW) };
+    for _ in 0..2 {
+        assert_eq!(plan(&three(), NEW, &state).reason, Reason::Steady);
+        state.observed = observed(&three(), &state);
+    }
+    state.restarted_at = Some("tuesday".to_owned());
+    for ordinal in [2, 1, 0] {
+        assert_eq!(plan(&three(), NEW, &state).step, Some(evict(ordinal)));
+        state.observed = observed(&three(), &state);
+        pod(&mut state, ordinal).uid = format!("new-{ordinal}");
+        // A new `StatefulSet` does not have the annotation.
+        state.restarted_at = None;
+    }
+    assert_eq!(plan(&three(), NEW, &state).reason, Reason::Steady);
+}
+
+#[test]
+fn pod_that_returns_with_a_new_claim_does_not_hold_up_the_rollout() {
+    let mut state = ClusterState { operation: Some(InFlight::ReplacePod(2)), ..running(3, NEW) };
+    stop(&mut state, 2);
+    state.claims.insert(2, claim(2, None));
+    pod(&mut state, 2).node = Some(NodeState { id: 99, cluster: None, has_data: false, retired: false });
+    assert_eq!(plan(&three(), NEW, &state).step, None, "the old member stays until it has a successor");
+    invite(&mut state, 2);
+    assert_eq!(plan(&three(), NEW, &state).step, Some(decommission(2)));
+}

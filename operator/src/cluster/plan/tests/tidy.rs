@@ -107,3 +107,11 @@ fn claims_are_owned_by_the_cluster_if_they_are_deleted_with_it() {
     state.claims.get_mut(&0).unwrap().cluster = Some("c2".to_owned());
     assert_eq!(plan(&three(), NEW, &state).reason, Reason::ForeignClaims, "data of another cluster is not owned");
 }
+
+#[test]
+fn unused_claim_that_never_got_a_volume_is_deleted() {
+    let mut state = running(3, NEW);
+    state.claims.insert(3, ClaimState { is_blank: true, ..claim(3, None) });
+    let retain = desired(&json!({"storage": {"retention": {"onScaleDown": "Retain"}}}));
+    assert!(matches!(plan(&retain, NEW, &state).step, Some(Step::DeleteClaim { claim: 3, .. })));
+}
