@@ -35,3 +35,4 @@ mod write_together;
 pub use accept::Server;
 pub use listener::Listener;
 pub use request_bounds::check_bounds;
+pub use template::{normalized_address, normalized_host, path_value, plain_value};

@@ -99,7 +99,7 @@ fn show(answer: &ExplainAnswer, format: LineFormat) -> Result<(), Failure> {
     Ok(())
 }
 
-fn describe(answer: &ExplainAnswer) -> String {
+pub(super) fn describe(answer: &ExplainAnswer) -> String {
     let mut text = escaped(&answer.summary) + "\n";
     text.extend(answer.binding.iter().map(|it| binding::describe(it, &answer.domain)));
     if !answer.policies.is_empty() {

@@ -29,13 +29,16 @@ mod certs;
 mod columns;
 mod credential_files;
 mod dev;
+mod evaluator;
 mod explain;
 mod hashed;
 mod inspect;
 mod lock;
 mod objects;
+mod policy_test;
 mod ports;
 mod progress;
+mod replay;
 mod reset;
 mod serve;
 mod status;
@@ -71,6 +74,14 @@ pub enum Command {
     ///
     /// See docs/reference/policies.md#policy-files.
     Validate(validate::ValidateArgs),
+    /// Run tests of policies, without a cluster
+    ///
+    /// See docs/reference/policy-tests.md.
+    Test(policy_test::TestArgs),
+    /// Show whom policies would have denied in an access log, without a cluster
+    ///
+    /// See docs/reference/replay.md.
+    Replay(replay::ReplayArgs),
     /// Replace the policies, overrides and bindings of the admin API with those of files; --prune=false only adds and
     /// changes. Needs an admin port
     ///
@@ -178,6 +189,8 @@ pub fn run(cli: Cli) -> ExitCode {
         None => runtime.block_on(serve::run(&cli.serve)),
         Some(Command::Dev(args)) => runtime.block_on(dev::run(&args)),
         Some(Command::Validate(args)) => runtime.block_on(async { validate::run(&args) }),
+        Some(Command::Test(args)) => runtime.block_on(async { policy_test::run(&args) }),
+        Some(Command::Replay(args)) => runtime.block_on(async { replay::run(&args) }),
         Some(Command::Apply(args)) => runtime.block_on(apply::run(&args)),
         Some(Command::Get(args)) => runtime.block_on(objects::get::run(&args)),
         Some(Command::Delete(args)) => runtime.block_on(objects::delete::run(&args)),
@@ -229,6 +242,11 @@ enum Failure {
 impl Failure {
     fn of(error: impl Display) -> Self {
         Self::Failed(error.to_string())
+    }
+
+    /// Invalid input with one error, which may quote the input.
+    fn invalid(error: impl Display) -> Self {
+        Self::Invalid(vec![output::escaped(&error.to_string())])
     }
 
     /// Ends this program as another one has ended.

@@ -59,6 +59,18 @@ pub(super) fn read_files(paths: &[PathBuf], is_recursive: bool) -> Result<Policy
     read_policies(paths, is_recursive)
 }
 
+/// Reads the files for `test` or `replay`, and prints their warnings. Returns a line for each error.
+pub(super) fn read_to_evaluate(paths: &[PathBuf], is_recursive: bool) -> Result<PolicyFiles, Vec<String>> {
+    let lines = |error: ReadError| error.into_errors().iter().map(|it| escaped(&it.to_string())).collect::<Vec<_>>();
+    let files = read_files(paths, is_recursive).map_err(lines)?;
+    warn(&warnings(&files));
+    warn(&texts(&files.missing_policies.values().collect::<Vec<_>>()));
+    if files.policies.is_empty() {
+        return Err(vec!["no policy was found; name a file or directory with a QuotaPolicy".to_owned()]);
+    }
+    Ok(files)
+}
+
 /// What the author of the files should know, a line each.
 pub(super) fn warnings(files: &PolicyFiles) -> Vec<String> {
     let skipped = files.skipped.iter().map(|file| match file.reason {

@@ -21,7 +21,7 @@ pub(super) const ANSWER_BYTES_USUAL: usize = 160;
 ///
 /// # Errors
 /// When it is out of bounds; the error names the field.
-pub(super) fn bounded(check: CheckBody) -> Result<Request, String> {
+pub fn bounded(check: CheckBody) -> Result<Request, String> {
     if let Some(limit) = check.limit.as_ref().filter(|limit| limit.hits > Limit::LIMIT_MAX) {
         return Err(format!("limit.hits: {} is out of bounds; give 0 to {}", limit.hits, Limit::LIMIT_MAX));
     }
@@ -121,7 +121,7 @@ fn write_name(json: &mut JsonWriter<'_>, limit: &LimitReport<'_>) {
 }
 
 /// Of the limits that deny a request, the one with the longest wait.
-pub(super) fn denied_by(verdict: &Verdict) -> Option<LimitReport<'_>> {
+pub fn denied_by(verdict: &Verdict) -> Option<LimitReport<'_>> {
     if verdict.admitted {
         return None;
     }

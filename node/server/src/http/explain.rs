@@ -121,6 +121,11 @@ async fn explain_request(
     })
 }
 
+/// The explanation for a caller who may see every domain.
+pub fn explain_verdict(request: &Request, verdict: &Verdict) -> ExplainAnswer {
+    to_answer(request, verdict, &Sender::default())
+}
+
 fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAnswer {
     let domain = &request.domain;
     let policies = applied_policies(request, verdict);
@@ -138,7 +143,7 @@ fn to_answer(request: &Request, verdict: &Verdict, sender: &Sender) -> ExplainAn
     if policies.is_empty() && others.is_empty() {
         summary += " No policy has this domain; check its spelling.";
     } else if policies.is_empty() {
-        summary.extend(hints::about_id_with_equals_sign(verdict.rules(), request));
+        summary.extend(hints::about_id_with_equals_sign(verdict.rules(), request, sender));
     }
     summary.extend(hints::about_addresses(request, verdict));
     let other_domains = hints::other_domains(verdict.rules(), request, sender);
@@ -179,7 +184,7 @@ fn applied_policies(request: &Request, verdict: &Verdict) -> Vec<AppliedPolicy> 
         if policy.enforcement == Enforcement::Enforce {
             warnings.extend(hints::about_missing_cost(&limits, &request.descriptors[descriptor]));
         }
-        let client = client(policy, &request.descriptors[descriptor], verdict.rules().level());
+        let client = counted_entries(policy, &request.descriptors[descriptor], verdict.rules().level());
         if !exempt && policy.options.accounts.is_some() && !charged_accounts.insert((&policy.name, client.clone())) {
             warnings.extend(hints::about_repeated_hits(policy, request.hits));
         }
@@ -240,7 +245,7 @@ fn limits_with(policy: &Policy, overridden: Option<AppliedOverride<'_>>) -> Vec<
 }
 
 /// The entries by which a policy counts. An address is shown as the network that shares its counters.
-fn client(policy: &Policy, descriptor: &Descriptor, level: Level) -> BTreeMap<String, String> {
+pub fn counted_entries(policy: &Policy, descriptor: &Descriptor, level: Level) -> BTreeMap<String, String> {
     let entry = |key: &String| {
         let counted = policy.counted_value(key, descriptor.value(key)?, level);
         Some((key.clone(), shown_value(&policy.domain, key, &counted)))

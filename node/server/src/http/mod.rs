@@ -77,7 +77,9 @@ pub(crate) use answer::{error, too_long, too_many_unread};
 pub use authorize::parse as parse_authorize;
 #[cfg(feature = "testing")]
 pub use bucket::parse_body as parse_bucket;
+pub use check_json::{bounded, denied_by};
 pub use cluster::LoadedKeys;
+pub use explain::{counted_entries, explain_verdict};
 pub use not_found::with_methods;
 #[cfg(feature = "testing")]
 pub use rate::parse_query;
@@ -199,6 +201,7 @@ impl Doors {
         let reads = state_routes().route("/raft/stats", get(stats::stats)).route("/metrics", get(scrapes::metrics));
         let mut routes = open_routes()
             .merge(guard(access, Role::Read, Callers::ReadersOfAll, reads))
+            .merge(explain_routes(access))
             .merge(guard(access, Role::Policy, Callers::Clients, Router::new().route("/bucket", post(bucket::create))))
             .merge(decide(
                 Callers::Clients,
@@ -274,6 +277,7 @@ impl Doors {
                     .route("/v1/buckets", get(bucket::list))
                     .route("/v1/settings", get(settings::get)),
             ))
+            .merge(explain_routes(access))
             .merge(use_routes(access))
             .merge(guard(access, Role::Policy, Callers::Clients, self.audited(policies)))
             .merge(guard(access, Role::Member, Callers::Clients, self.audited(members)))
@@ -308,7 +312,12 @@ fn state_routes() -> Router<Arc<Doors>> {
         .route("/v1/bindings/{namespace}/{name}", get(bindings::get))
         .route("/v1/denied", get(scrapes::denied))
         .route("/v1/cluster", get(cluster::cluster))
-        .route("/v1/explain", get(explain::explain_client).post(explain::explain))
+}
+
+/// The handlers show a token with domains nothing of other domains.
+fn explain_routes(access: &Access) -> Router<Arc<Doors>> {
+    let routes = Router::new().route("/v1/explain", get(explain::explain_client).post(explain::explain));
+    guard(access, Role::Read, Callers::Clients, routes)
 }
 
 /// The routes that report what clients have used. A token with domains reads only accounts and events.

@@ -17,7 +17,7 @@ mod tests;
 mod values;
 
 pub use setting::{DescriptorTemplate, TemplateError};
-pub use values::only_line;
+pub use values::{address as normalized_address, host as normalized_host, only_line};
 
 /// What a gateway reports about a request, as it sent it. What it does not report is empty.
 pub trait RequestHead {
@@ -104,14 +104,7 @@ fn value(
     let bytes: Cow<'_, [u8]> = match &key.source {
         KeySource::Header(name) => return values::header(head, name),
         KeySource::HeaderDigest(name) => return values::header_digest(head, name),
-        KeySource::Path => {
-            let whole = head.uri()?.split(|byte| *byte == b'?').next().unwrap_or_default();
-            let path = values::path(whole, level);
-            if path.as_bytes() != whole {
-                whole_paths.add(&key.key, whole);
-            }
-            return Ok(path);
-        }
+        KeySource::Path => return Ok(path_value(&key.key, head.uri()?, level, whole_paths)),
         KeySource::Claim(name) => values::claim(name, head.claim(name))?,
         KeySource::Address => values::address(head.address()),
         KeySource::Host => values::host(head.host()).into(),
@@ -119,8 +112,23 @@ fn value(
         KeySource::Route => head.route().as_bytes().into(),
         KeySource::Constant(text) => text.as_bytes().into(),
     };
-    if is_changed(&bytes) {
-        whole_paths.add(&key.key, &bytes);
+    Ok(plain_value(&key.key, bytes.into_owned(), level, whole_paths))
+}
+
+/// The value of an entry for a URI. `whole_paths` gets the original path, if that differs.
+pub fn path_value(key: &str, uri: &[u8], level: Level, whole_paths: &mut WholePaths) -> String {
+    let whole = uri.split(|byte| *byte == b'?').next().unwrap_or_default();
+    let path = values::path(whole, level);
+    if path.as_bytes() != whole {
+        whole_paths.add(key, whole);
     }
-    Ok(gateway_value(bytes.into_owned(), level))
+    path
+}
+
+/// The same for other bytes, which a template may read as a path too.
+pub fn plain_value(key: &str, bytes: Vec<u8>, level: Level, whole_paths: &mut WholePaths) -> String {
+    if is_changed(&bytes) {
+        whole_paths.add(key, &bytes);
+    }
+    gateway_value(bytes, level)
 }

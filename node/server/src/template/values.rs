@@ -90,7 +90,7 @@ pub(super) fn path(uri: &[u8], level: Level) -> String {
 }
 
 /// In lower case, and without the port and a final dot. An IPv6 address keeps its brackets.
-pub(super) fn host(authority: &[u8]) -> Vec<u8> {
+pub fn host(authority: &[u8]) -> Vec<u8> {
     let after_brackets = authority.iter().position(|byte| *byte == b']').filter(|_| authority.starts_with(b"["));
     let end = after_brackets.map(|at| at + 1).or_else(|| authority.iter().position(|byte| *byte == b':'));
     let host = &authority[..end.unwrap_or(authority.len())];
@@ -98,7 +98,7 @@ pub(super) fn host(authority: &[u8]) -> Vec<u8> {
 }
 
 /// Without port, brackets and zone. Anything else, such as the path of a Unix socket, is unchanged.
-pub(super) fn address(peer: &[u8]) -> Cow<'_, [u8]> {
+pub fn address(peer: &[u8]) -> Cow<'_, [u8]> {
     let address = str::from_utf8(peer).ok().and_then(|text| {
         let bare = || text.trim_start_matches('[').split([']', '%']).next()?.parse::<IpAddr>().ok();
         text.parse::<SocketAddr>().ok().map(|peer| peer.ip()).or_else(bare)
