@@ -10,6 +10,7 @@ fn crates_have_no_cycles_and_use_lower_layers_only() {
         "limits",
         "membership",
         "certificates",
+        "access-log",
         "api",
         "crds",
         "node",
