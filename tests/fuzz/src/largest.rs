@@ -23,6 +23,7 @@ pub fn inputs(parser: &str) -> Vec<Vec<u8>> {
         "model" => vec![long_call()],
         "resp" => vec![redis_transaction()],
         "path" => vec![odd_path(PATH_BYTES_MAX), odd_path(PATH_BYTES_MAX + 1)],
+        "log" => long_lines(),
         "policy" => vec![policy_text(0).into()],
         "policies" => {
             vec![format!(r#"{{"owner":"api","policies":[{}]}}"#, list(64, &policy_text)).into()]
@@ -42,6 +43,13 @@ fn list(count: usize, item: &dyn Fn(usize) -> String) -> String {
 fn odd_path(length: usize) -> Vec<u8> {
     let path = br"/a;b//../%0A\c".iter().copied().cycle().take(length);
     format!("{}/**\n", "/*".repeat(126)).bytes().chain(path).collect()
+}
+
+/// Lines in which a parser that backtracks or recurses would not end.
+fn long_lines() -> Vec<Vec<u8>> {
+    let [words, times, lists] = ["a - ", "[] \"", "["].map(|text| text.repeat(1 << 15));
+    let request = r#"[01/Jan/2027:00:00:00 +0000] "GET / HTTP/1.1" 200 5"#;
+    [words + request, times, format!(r#"{{"request":{lists}}}"#)].map(Vec::from).into()
 }
 
 /// 1000 checks with the longest ids.

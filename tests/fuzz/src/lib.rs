@@ -3,6 +3,7 @@
 #![allow(clippy::expect_used, clippy::missing_panics_doc, reason = "test code, which panics to fail a test")]
 #![allow(missing_docs, reason = "only the tests of this repository use this crate")]
 
+mod access_logs;
 pub mod entry;
 pub mod largest;
 pub mod parsers;

@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 /// Parses bytes, and panics if the result violates an invariant.
 pub type Parser = fn(&[u8]);
 
-pub const ALL: [(&str, Parser); 21] = [
+pub const ALL: [(&str, Parser); 22] = [
     ("check", check),
     ("bucket", bucket),
     ("query", query),
@@ -53,6 +53,7 @@ pub const ALL: [(&str, Parser); 21] = [
     ("batch", batch),
     ("snapshot", snapshot),
     ("backup", backup),
+    ("log", crate::access_logs::read_log),
 ];
 
 fn backup(bytes: &[u8]) {
