@@ -61,6 +61,7 @@ mod peers;
 mod plot;
 mod previous;
 mod process;
+mod replay;
 mod report;
 mod rows;
 mod scrapes;
@@ -101,6 +102,8 @@ pub struct Sizes {
     accounts: accounts::AccountSizes,
     #[command(flatten)]
     reports: accounts::reports::ReportSizes,
+    #[command(flatten)]
+    replay: replay::ReplaySizes,
 }
 
 /// A part has its own servers, and its own table in `tests/bench/tables`.
@@ -124,6 +127,8 @@ pub enum Part {
     Features,
     /// Path templates next to prefixes, and denials of blocked clients next to other denials.
     Everyday,
+    /// `ratelimiter replay` next to `goaccess`, which must be installed; needs no cluster.
+    Replay,
     /// Latency at fixed rates, next to envoyproxy/ratelimit and with slow disks.
     Times,
     /// Latency with a delay between the nodes.
@@ -188,6 +193,7 @@ impl Part {
             Self::Library => library::measure(options).await,
             Self::Features => features::measure(options).await,
             Self::Everyday => everyday::measure(options).await,
+            Self::Replay => replay::measure(options, sizes.replay),
             Self::Times => latency::with_slow_disks(options).await,
             Self::Zones => latency::with_slow_links(options).await,
             Self::Cost => cost::measure(options, sizes.state).await,

@@ -20,7 +20,7 @@ pub fn section(part: Part, options: Options, figures: &[Figure]) -> Result<Strin
     }
     let length = match part {
         Part::Growth | Part::Operator | Part::Reports => String::new(),
-        Part::Apply | Part::Failures | Part::Memory => format!(" RUNS={runs}"),
+        Part::Apply | Part::Failures | Part::Memory | Part::Replay => format!(" RUNS={runs}"),
         _ => format!(" RUNS={runs} SECONDS={seconds}"),
     };
     Ok(format!("{table}\n`make bench ONLY={name}{length}` on {hardware}.\n"))
