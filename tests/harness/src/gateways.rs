@@ -141,6 +141,8 @@ impl Gateway {
         recipe.write(changes, &file);
         let mut command = Command::new(program_path("ENVOY_BIN"));
         command.arg("-c").arg(file).args(["--disable-hot-restart", "--concurrency", "2", "--log-level", "warning"]);
+        // By default an access log is written every 10 s.
+        command.args(["--file-flush-interval-msec", "200"]);
         Self::start(command, address, cluster.dir().join(format!("envoy-{number}.log"))).await
     }
 
@@ -215,6 +217,19 @@ impl Gateway {
         nodes: &[SocketAddr],
         changes: &[(&str, &str)],
     ) -> Self {
+        Self::traefik_with_flags(cluster, number, name, backend, nodes, changes, &[]).await
+    }
+
+    /// The same with more of the static configuration.
+    pub async fn traefik_with_flags(
+        cluster: &Cluster,
+        number: u8,
+        name: &str,
+        backend: &Backend,
+        nodes: &[SocketAddr],
+        changes: &[(&str, &str)],
+        flags: &[&str],
+    ) -> Self {
         let address = SocketAddr::from((cluster.spare_address(130 + number), 8080));
         let inner = SocketAddr::from((address.ip(), 8081)).to_string();
         // The recipe's comment has the command line.
@@ -228,7 +243,7 @@ impl Gateway {
         let file = cluster.dir().join(format!("traefik-{number}.yaml"));
         recipe.write(changes, &file);
         let mut command = Command::new(program_path("TRAEFIK_BIN"));
-        command.args(entry_points);
+        command.args(entry_points).args(flags);
         command.arg(format!("--providers.file.filename={}", file.display()));
         command.args(["--global.checkNewVersion=false", "--global.sendAnonymousUsage=false"]);
         let traefik = Self::start(command, address, cluster.dir().join(format!("traefik-{number}.log"))).await;

@@ -3,6 +3,7 @@
 //! `make test-doors` downloads the programs and runs these tests.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod access_logs;
 mod apis;
 mod binding_authorize;
 mod browsers;
