@@ -40,6 +40,9 @@ impl Model {
                 self.ensure_of(line, !is_spared && possible.contains(&true), "blocks without a reason", state)?;
                 self.blocks.insert(line.key, self.now + line.limit.block_ns);
                 self.note(if line.is_enforced { Event::Block } else { Event::ShadowBlock });
+                if line.is_enforced && self.expires_in(&line.charge).is_some_and(|span| span < line.limit.block_ns) {
+                    self.note(Event::BlockOutlastsOverride);
+                }
             } else if is_denied {
                 let may_be_spared = is_spared || self.awaits_date(&line.charge);
                 self.ensure_of(line, may_be_spared, "denies without a block", state)?;
@@ -78,25 +81,10 @@ impl Model {
         })
     }
 
-    /// Checks the denial of a blocked client. Its retry time covers both the block and the limit.
-    pub(super) fn check_lockout(&self, line: &Line, needed: u64, state: &LimitState) -> Checked {
-        let blocked_ns = self.blocked_ns(line);
-        self.ensure_of(line, state.exceeded, "admits a blocked client", state)?;
-        if let Some((expiry, today)) = self.expiry_of(&line.charge).zip(self.date())
-            && state.retry_ns >= expiry.0 - today.0
-        {
-            let later = self.limits(&self.policies[&line.key.0], line.charge.resolved.after_expiry);
-            let is_free = state.retry_ns >= blocked_ns || later.is_some_and(|limits| limits.is_empty());
-            return self.ensure_of(line, is_free, "ends a block with an override", state);
-        }
-        let fits = |used: u64| needed == 0 || used + needed <= line.view.capacity;
-        if state.retry_ns == u64::MAX {
-            return self.ensure_of(line, !fits(0), "blocks for ever", state);
-        }
-        let is_free = state.retry_ns >= blocked_ns && fits(self.used(line, state.retry_ns).0);
-        self.ensure_of(line, is_free, "asks a blocked client for a retry too early", state)?;
-        let is_late = state.retry_ns > blocked_ns && fits(self.used(line, state.retry_ns - 1).1);
-        self.ensure_of(line, !is_late, "asks a blocked client for a retry too late", state)
+    /// Whether a limit admits `needed` hits after `span`, if `used` count then.
+    pub(super) fn admits_after(&self, line: &Line, needed: u64, span: u64, used: u64) -> bool {
+        let is_blocked = self.is_locked_out(line) && span < self.blocked_ns(line);
+        !is_blocked && (needed == 0 || used + needed <= line.view.capacity)
     }
 
     pub(super) fn check_blocked_seconds(&self, line: &Line, state: &LimitState) -> Checked {

@@ -8,6 +8,7 @@ pub enum Event {
     ShadowBlock,
     /// A block denies a client whose hits are gone.
     BlockWithoutHits,
+    BlockOutlastsOverride,
     RefundOrReportDuringBlock,
     ResetOfBlock,
     /// A denial starts no block, because its request waits or could never fit.
@@ -22,10 +23,11 @@ pub enum Event {
 }
 
 impl Event {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Block,
         Self::ShadowBlock,
         Self::BlockWithoutHits,
+        Self::BlockOutlastsOverride,
         Self::RefundOrReportDuringBlock,
         Self::ResetOfBlock,
         Self::SparedWaiter,

@@ -364,15 +364,12 @@ impl Model {
     /// Checks whether the last of these lines of a request is exceeded, and when it no longer is.
     fn check_verdict(&self, lines: &[Line], charges: &[Charge], state: &LimitState) -> Checked {
         let (line, needed) = (lines.last().unwrap(), self.needed(lines));
-        if self.is_locked_out(line) {
-            return self.check_lockout(line, needed, state);
-        }
-        let fits = |used: u64| needed == 0 || used + needed <= line.view.capacity;
-        let (least, most) = self.used(line, 0);
+        let may_fit = |span: u64| self.admits_after(line, needed, span, self.used(line, span).0);
+        let must_fit = |span: u64| self.admits_after(line, needed, span, self.used(line, span).1);
         if !state.exceeded {
-            return self.ensure_of(line, fits(least), "admits too much", state);
+            return self.ensure_of(line, may_fit(0), "admits too much", state);
         }
-        self.ensure_of(line, !fits(most), "admits too little", state)?;
+        self.ensure_of(line, !must_fit(0), "admits too little", state)?;
         // The override of another descriptor may expire.
         if line.has_accounts && charges.len() > 1 && charges.iter().any(|charge| self.expiry_of(charge).is_some()) {
             return Ok(());
@@ -381,10 +378,10 @@ impl Model {
             return checked;
         }
         if state.retry_ns == u64::MAX {
-            return self.ensure_of(line, !fits(0), "reports that a request never fits", state);
+            return self.ensure_of(line, needed > line.view.capacity, "reports that a request never fits", state);
         }
-        self.ensure_of(line, fits(self.used(line, state.retry_ns).0), "asks for a retry too early", state)?;
-        let is_late = state.retry_ns > 0 && fits(self.used(line, state.retry_ns - 1).1);
+        self.ensure_of(line, may_fit(state.retry_ns), "asks for a retry too early", state)?;
+        let is_late = state.retry_ns > 0 && must_fit(state.retry_ns - 1);
         self.ensure_of(line, !is_late, "asks for a retry too late", state)
     }
 
@@ -441,6 +438,7 @@ impl Model {
             (options.consistency == Consistency::Leased && line.charge.given.is_some(), " leased with a given limit"),
             (counter.is_some_and(Counter::has_mixed_terms), " shared by overrides"),
             (counter.is_some_and(Counter::was_edited), " after a policy change"),
+            (self.blocked_ns(line) > 0, " during a block"),
         ];
         let circumstances: String = circumstances.iter().filter(|(is, _)| *is).map(|(_, text)| *text).collect();
         let class = format!("{:?}{circumstances} {what}", line.view.terms.algorithm);

@@ -124,9 +124,13 @@ impl Model {
         self.date().is_none() && (needs_date || (has_accounts && self.offset.is_none()))
     }
 
-    pub(super) fn expiry_of(&self, charge: &Charge) -> Option<Date> {
+    pub(crate) fn expiry_of(&self, charge: &Charge) -> Option<Date> {
         let mut objects = self.objects_of(&self.policies[&charge.policy]);
         objects.find(|it| Overridden::Object(it.id) == charge.resolved.overridden)?.definition.expires_at
+    }
+
+    pub(super) fn expires_in(&self, charge: &Charge) -> Option<u64> {
+        Some(self.expiry_of(charge)?.0 - self.date()?.0)
     }
 
     /// Checks a retry time that reaches the expiry of the override; `None` for any other. All limits of the next override, or of
@@ -138,7 +142,8 @@ impl Model {
         charges: &[Charge],
         state: &LimitState,
     ) -> Option<Checked> {
-        let (expires_in, retry) = (self.expiry_of(&line.charge)?.0 - self.date()?.0, state.retry_ns);
+        let expires_in = self.expires_in(&line.charge)?;
+        let retry = state.retry_ns;
         if retry < expires_in || !line.is_enforced {
             return None;
         }
@@ -148,23 +153,21 @@ impl Model {
         }
         let mut later = self.lines(&charges);
         later.retain(|it| it.view.terms.algorithm != Algorithm::Concurrency);
-        if later
-            .iter()
-            .any(|it| it.position == line.position && (self.is_left_to_accounts(it) || self.is_locked_out(it)))
-        {
+        if later.iter().any(|it| it.position == line.position && self.is_left_to_accounts(it)) {
             return Some(Ok(()));
         }
-        let fits = |line: &Line, needed: u64, used: u64| needed == 0 || used + needed <= line.view.capacity;
-        let all_fit = |used: &dyn Fn(&Line) -> u64| {
+        let all_fit = |span: u64, used: &dyn Fn(&Line) -> u64| {
             let mut own = later.iter().enumerate().filter(|(_, it)| it.position == line.position);
-            own.all(|(at, it)| fits(it, self.needed(&later[..=at]), used(it)))
+            own.all(|(at, it)| self.admits_after(it, self.needed(&later[..=at]), span, used(it)))
         };
         let is_right = if retry == u64::MAX {
-            !all_fit(&|_| 0)
+            !all_fit(retry, &|_| 0)
         } else {
-            all_fit(&|it| self.used(it, retry).0) && (retry == expires_in || !all_fit(&|it| self.used(it, retry - 1).1))
+            let is_late = retry > expires_in && all_fit(retry - 1, &|it| self.used(it, retry - 1).1);
+            all_fit(retry, &|it| self.used(it, retry).0) && !is_late
         };
-        let has_fit = fits(line, needed, self.used(line, expires_in.saturating_sub(1)).1);
+        let last_moment = expires_in.saturating_sub(1);
+        let has_fit = self.admits_after(line, needed, last_moment, self.used(line, last_moment).1);
         Some(ensure(is_right && !has_fit, "a retry ignores the expiry of an override", || {
             format!("{state:?}, {expires_in}")
         }))

@@ -77,26 +77,24 @@ pub struct FirstAnswer {
     kept_until: u64,
 }
 
+/// The request of a check, a reservation or a report, with or without `wait`.
+pub fn attempt_of(command: &ReservationCommand) -> Option<&Attempt> {
+    match command {
+        ReservationCommand::Attempt(attempt)
+        | ReservationCommand::WaitingAttempt(attempt)
+        | ReservationCommand::Report(attempt) => Some(attempt),
+        _ => None,
+    }
+}
+
 impl Model {
     pub(super) fn apply_to_reservations(&mut self, command: &ReservationCommand, outcome: &Outcome) -> Checked {
         let outcome = match (command, outcome) {
-            (
-                ReservationCommand::Attempt(attempt)
-                | ReservationCommand::WaitingAttempt(attempt)
-                | ReservationCommand::Report(attempt),
-                Outcome::Recalled(_),
-            ) => {
+            (_, Outcome::Reservation(outcome)) => outcome,
+            (_, Outcome::Recalled(_)) if let Some(attempt) = attempt_of(command) => {
                 return self.recalled(&attempt.charges);
             }
-            (_, Outcome::Reservation(outcome)) => outcome,
-            (
-                ReservationCommand::Attempt(attempt)
-                | ReservationCommand::WaitingAttempt(attempt)
-                | ReservationCommand::Report(attempt),
-                _,
-            ) => {
-                return self.check_outdated(&attempt.charges, outcome);
-            }
+            _ if let Some(attempt) = attempt_of(command) => return self.check_outdated(&attempt.charges, outcome),
             (ReservationCommand::Lease(lease), _) => return self.check_outdated(&lease.charges, outcome),
             _ => return unexpected(command, outcome),
         };

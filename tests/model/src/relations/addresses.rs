@@ -1,18 +1,26 @@
 //! The second run spells the client's address as gateways do: with a port, in brackets, or behind NAT64.
 
-use quorate_limits::{AddressKey, KeyMatch, ValueMatch};
+use quorate_limits::{AddressKey, KeyMatch, PolicyName, Request, ValueMatch};
 
-use super::Difference;
-use super::answer::Answer;
-use super::cluster::Cluster;
-use super::step::Step;
+use super::step::{Line, Step};
+use super::{Difference, comparison};
 use crate::adjusting::Adjusting;
 use crate::generator::CLIENTS;
 
 const KEY: &str = "client_id";
 
+pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
+    // Here and not in the history, so that shrinking cannot undo it.
+    let mut history = history.to_vec();
+    for line in &mut history {
+        restrict(&mut line.step);
+    }
+    let fixed = fixed_spelling(&history);
+    comparison::difference(&history, level, |cluster, step| cluster.perform(&respelt(step, fixed)))
+}
+
 /// Makes a policy or an override read the client as an address, and never as text.
-pub fn restrict(step: &mut Step) {
+fn restrict(step: &mut Step) {
     let conditions: Vec<&mut KeyMatch> = match step {
         Step::Apply(policy) => {
             if policy.options.addresses.is_empty() {
@@ -32,36 +40,51 @@ pub fn restrict(step: &mut Step) {
     }
 }
 
-/// Whether only the second run has opened an account, and has charged nothing to it. Accounts remember an address as it was
-/// spelt. So after a rename, a request without a charge opens one to store another spelling.
-pub fn is_unused_account(difference: &Difference) -> bool {
-    let rows = difference.text.split_once("differ\n  first run:  \n  second run: ");
-    rows.is_some_and(|(_, rows)| rows.split("; ").all(|row| row.contains(": 0 + 0 of ")))
+/// The spelling for all steps, if accounts may remember the address. They keep its text, which a later override may test.
+/// So another spelling is a change of keys to them, like another plan.
+fn fixed_spelling(history: &[Line]) -> Option<u64> {
+    let has_key = |conditions: &[KeyMatch]| conditions.iter().any(|it| it.key == KEY);
+    let is_tested = |name: &PolicyName| {
+        history.iter().any(|line| match &line.step {
+            Step::Apply(policy) => policy.name == *name && policy.overrides.iter().any(|it| has_key(&it.matches)),
+            Step::AddInline(policy, inline) => policy == name && has_key(&inline.matches),
+            Step::Write(object) => object.policy == name.name && has_key(&object.matches),
+            _ => false,
+        })
+    };
+    history.iter().find_map(|line| match &line.step {
+        // Any number that varies between histories, and survives shrinking.
+        Step::Apply(policy) if policy.options.accounts.is_some() && is_tested(&policy.name) => {
+            Some(policy.limits[0].limit / 3)
+        }
+        _ => None,
+    })
 }
 
-pub fn perform(cluster: &mut Cluster, step: &Step) -> Answer {
+fn respelt(step: &Step, fixed: Option<u64>) -> Step {
+    let spelt = |address: &str, choice: u64| match fixed.unwrap_or(choice) % 65_536 {
+        port if port % 4 == 0 => format!("{address}:{port}"),
+        port if port % 4 == 1 => format!("[::ffff:{address}]:{port}"),
+        port if port % 4 == 2 => format!("64:ff9b::{address}"),
+        _ => format!("{address}/32"),
+    };
+    let respell = |choice: u64, request: &mut Request| {
+        let entries = request.descriptors.iter_mut().flat_map(|it| &mut it.entries);
+        entries.filter(|(key, _)| key == KEY).for_each(|(_, address)| *address = spelt(address, choice).into());
+    };
     let mut step = step.clone();
-    // A repeated request must be the same.
-    let (request, choice) = match &mut step {
-        Step::Reserve { request, name, .. } | Step::Lease { request, name } => (request, *name),
+    match &mut step {
+        // A repeated request must be the same.
+        Step::Reserve { request, name, .. } | Step::Lease { request, name } | Step::Report(name, request) => {
+            respell(*name, request);
+        }
         Step::Check(request) | Step::CheckWaiting(request) | Step::Reset(request) | Step::ResetPolicy(_, request) => {
-            let choice = request.hits.unsigned_abs();
-            (request, choice)
+            respell(request.hits.unsigned_abs(), request);
         }
         Step::Adjust(Adjusting { client, .. }) => {
-            client.iter_mut().filter(|(key, _)| key == KEY).for_each(|(_, address)| address.push_str(":443"));
-            return cluster.perform(&step);
+            client.iter_mut().filter(|(key, _)| key == KEY).for_each(|(_, address)| *address = spelt(address, 80));
         }
-        _ => return cluster.perform(&step),
-    };
-    for (_, address) in request.descriptors.iter_mut().flat_map(|it| &mut it.entries).filter(|(key, _)| key == KEY) {
-        *address = match choice % 4 {
-            0 => format!("{address}:{}", choice % 65_536),
-            1 => format!("[::ffff:{address}]:443"),
-            2 => format!("64:ff9b::{address}"),
-            _ => format!("{address}/32"),
-        }
-        .into();
+        _ => {}
     }
-    cluster.perform(&step)
+    step
 }

@@ -100,6 +100,17 @@ impl Cluster {
         Self { machine: self.machine.freeze().thaw(), proofs, overrides, absent: self.absent.clone(), ..*self }
     }
 
+    /// A copy whose limits have lost `blockFor`, and so ignore their blocks.
+    pub fn without_lockouts(&self) -> Self {
+        let mut copy = self.copy();
+        for mut policy in self.policies().into_iter().filter(|it| it.limits.iter().any(|limit| limit.block_ns > 0)) {
+            policy.limits.iter_mut().for_each(|limit| limit.block_ns = 0);
+            make_everyday_valid(&mut policy);
+            copy.put(vec![policy]);
+        }
+        copy
+    }
+
     /// The cluster that replaces this one. Clients keep their ids and tokens, and the date goes on. Only the clock of
     /// the machine that restores is wrong.
     pub fn restored_from(&self, backup: &Self, age_ns: u64, clock_error_ns: i64) -> Self {

@@ -12,7 +12,7 @@ use super::story::Asking;
 use crate::generator::{CLIENTS, PLANS};
 
 /// `perform` takes the steps of the second run.
-pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step) -> Answer) -> Option<Difference> {
+pub fn difference(history: &[Line], level: u32, perform: impl Fn(&mut Cluster, &Step) -> Answer) -> Option<Difference> {
     let (mut first, mut second) = (Cluster::new(level), Cluster::new(level));
     // After each line, so that a wrong counter shows at the line that has caused it.
     let reads = PLANS.map(|plan| request_of(CLIENTS[0], plan, 0));
@@ -40,7 +40,9 @@ pub fn difference(history: &[Line], level: u32, perform: fn(&mut Cluster, &Step)
         let answer = perform(&mut second, step);
         if !is_extra {
             // Memory is finite, so a full share may refuse a client that it does not count yet. The runs then differ for good.
-            if answer.full.as_ref().is_some_and(|policy| !is_counted(&first, step, policy)) {
+            // A denial needs no room, so a blocked client gets it even after its hits are gone.
+            let is_denied = || first.copy().perform(step).verdict.starts_with("denied");
+            if answer.full.as_ref().is_some_and(|policy| !is_counted(&first, step, policy) && !is_denied()) {
                 return None;
             }
             // For the same reason its node may get no lease, and its report to an account may skip another policy. These answers
@@ -122,12 +124,12 @@ fn is_counted(cluster: &Cluster, step: &Step, policy: &str) -> bool {
         // An adjustment needs room for its id.
         return !matches!(step, Step::Adjust(_));
     };
-    let mut limits = cluster.read(&without_hits(request)).limits;
+    // A block would hide whether hits still count.
+    let mut limits = cluster.without_lockouts().read(&without_hits(request)).limits;
     limits.retain(|quota| quota.policy == policy);
     // A client pays for its account when it gets it.
     if limits.iter().any(|quota| matches!(quota.state.total, Total::OfAccount { .. })) {
         return cluster.has_account(&named(policy), request);
     }
-    // A block outlives the hits, and hides whether they still count.
-    limits.iter().any(|quota| quota.is_in_use() && quota.state.blocked_seconds == 0)
+    limits.iter().any(Quota::is_in_use)
 }

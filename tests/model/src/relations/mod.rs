@@ -60,15 +60,7 @@ impl Relation {
             }
             Self::Accounts => comparison::difference(history, level, accounts::perform),
             Self::Form => comparison::difference(history, level, form::perform),
-            Self::Addresses => {
-                // Here and not in the history, so that shrinking cannot undo it.
-                let mut history = history.to_vec();
-                for line in &mut history {
-                    addresses::restrict(&mut line.step);
-                }
-                comparison::difference(&history, level, addresses::perform)
-                    .filter(|it| !addresses::is_unused_account(it))
-            }
+            Self::Addresses => addresses::difference(history, level),
             Self::Recovery => recovery::difference(history, level),
             Self::Memory => memory::difference(history, level),
         }

@@ -38,6 +38,7 @@ use self::statements::{MovedEnds, Statements};
 use self::unbilled::Unbilled;
 use super::books::Book;
 use super::precedence::Keys;
+use super::reservations::attempt_of;
 use super::{Checked, CounterKey, Model, ensure};
 use crate::SECOND;
 
@@ -219,30 +220,14 @@ impl Accounts {
             (Command::Reset { charges, .. }, Outcome::Reset | Outcome::Decided(_)) => {
                 self.reset(model, charges, outcome)
             }
-            (
-                Command::Reservation(
-                    ReservationCommand::Attempt(attempt)
-                    | ReservationCommand::WaitingAttempt(attempt)
-                    | ReservationCommand::Report(attempt),
-                ),
-                Outcome::CountersFull(policy),
-            ) => self.refused(model, &attempt.charges, *policy),
-            (
-                Command::Reservation(
-                    ReservationCommand::Attempt(attempt)
-                    | ReservationCommand::WaitingAttempt(attempt)
-                    | ReservationCommand::Report(attempt),
-                ),
-                Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)),
-            ) => self.repeated(model, &attempt.charges, decision),
-            (
-                Command::Reservation(
-                    ReservationCommand::Attempt(attempt)
-                    | ReservationCommand::WaitingAttempt(attempt)
-                    | ReservationCommand::Report(attempt),
-                ),
-                Outcome::Reservation(ReservationOutcome::Attempted(answer)),
-            ) => self.attempted(model, attempt, answer),
+            (Command::Reservation(command), _) if let Some(attempt) = attempt_of(command) => match outcome {
+                Outcome::CountersFull(policy) => self.refused(model, &attempt.charges, *policy),
+                Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)) => {
+                    self.repeated(model, &attempt.charges, decision)
+                }
+                Outcome::Reservation(ReservationOutcome::Attempted(answer)) => self.attempted(model, attempt, answer),
+                _ => Ok(()),
+            },
             (
                 Command::Reservation(ReservationCommand::Lease(lease)),
                 Outcome::Reservation(ReservationOutcome::Leased(leased)),

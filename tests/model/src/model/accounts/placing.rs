@@ -3,7 +3,6 @@
 
 use quorate_limits::{
     AccountCommand, Bounds, Calendar, Charge, Command, CounterId, Date, OtherCalendars, Outcome, Period as Length,
-    ReservationCommand,
 };
 
 use super::amounts::Amounts;
@@ -13,6 +12,7 @@ use super::states::Stated;
 use super::{Account, Accounts, kept_periods};
 use crate::SECOND;
 use crate::model::decisions::Line;
+use crate::model::reservations::attempt_of;
 use crate::model::{Checked, Model, Violation, ensure};
 
 const HOUR: u64 = 3600;
@@ -113,11 +113,9 @@ impl Accounts {
         let is_new = applied.0.with_other_calendars(applied.1).is_some_and(|again| again != *applied.0);
         let time = match applied.0 {
             Command::Decide { charges, .. } => charges.iter().find_map(Charge::time),
-            Command::Reservation(
-                ReservationCommand::Attempt(it)
-                | ReservationCommand::WaitingAttempt(it)
-                | ReservationCommand::Report(it),
-            ) => it.charges.iter().find_map(Charge::time),
+            Command::Reservation(command) if let Some(it) = attempt_of(command) => {
+                it.charges.iter().find_map(Charge::time)
+            }
             Command::Account(AccountCommand::Adjust(it) | AccountCommand::AdjustWithNote(it, _)) => it.charge.time(),
             _ => None,
         };
