@@ -33,7 +33,7 @@ mod tests;
 mod upgrade;
 
 pub use generator::Generator;
-pub use history::History;
+pub use history::{Applied, History, Verdict};
 pub use model::{Event, Model, Violation};
 
 const SECOND: u64 = 1_000_000_000;

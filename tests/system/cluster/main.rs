@@ -4,6 +4,7 @@
 //! exclusively.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod access_logs;
 mod account_commands;
 mod accounts;
 mod addresses;
@@ -58,12 +59,14 @@ mod path_templates;
 mod paused_node;
 mod policies;
 mod policy_commands;
+mod policy_tests;
 mod price_list;
 mod rate_api;
 mod readme;
 mod redis;
 mod released_data;
 mod released_names;
+mod replay;
 mod reservations_guide;
 mod salvage;
 mod saved_files;

@@ -1,6 +1,7 @@
 //! Sends random commands to a state machine, as the only node of a cluster would, and shows all outcomes to the model.
 
 mod accounts;
+mod given;
 mod lockouts;
 mod plans;
 mod stories;
@@ -16,6 +17,7 @@ use quorate_limits::{
     StateMachine,
 };
 
+pub use self::given::{Applied, Verdict};
 use self::stories::Story;
 use crate::adjusting::Adjusting;
 use crate::generator::{CLIENTS, Generator, PATH_KEY, PLAIN_PATH, PLANS};
@@ -46,6 +48,8 @@ struct Memory {
     settlement: Option<ReservationCommand>,
     /// Those that were changed or deleted.
     policies: Vec<Policy>,
+    /// That of the last command.
+    outcome: Option<Outcome>,
 }
 
 #[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
@@ -493,6 +497,7 @@ impl History {
 
     fn remember(&mut self, command: &Command, outcome: &Outcome) {
         self.again = command.with_other_calendars(outcome);
+        self.memory.outcome = Some(outcome.clone());
         match (command, outcome) {
             (_, Outcome::Reservation(ReservationOutcome::Attempted(attempted))) => {
                 self.memory.reservations.extend(attempted.reservation.map(|(id, _)| id));
