@@ -138,7 +138,7 @@ pub struct Restore {
     #[schemars(length(min = 1, max = 512), regex(pattern = r"^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$"))]
     pub from: Option<String>,
     /// Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never
-    /// does. It requires version 0.4.
+    /// does. Needs version 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub optional: Option<bool>,
     /// How to reach S3. Absent: as `spec.backup.s3` says.
@@ -189,6 +189,18 @@ pub struct RestoreStatus {
     /// Whether the cluster was restored.
     #[serde(default)]
     pub completed: bool,
+    /// When the cluster was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "time")]
+    pub completion_time: Option<Time>,
+    /// The backup that `spec.restore` has used. It needs version 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub file: Option<String>,
+    /// The time of the data in `file`. What the lost cluster decided later is missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "time")]
+    pub backup_time: Option<Time>,
     /// Whether an optional restore has found no backup, so that the cluster has started empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_backup: Option<bool>,

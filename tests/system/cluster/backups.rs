@@ -109,8 +109,9 @@ async fn one_file_restored_twice_into_a_running_node_tokens_only_rise() {
     charge(node, "paid-a", 7).await;
     let backup = || Invocation::of(&format!("backup - --server {}", node.admin()));
     let (file, other) = (backup().bytes().await, backup().bytes().await);
-    let restore =
-        |file| Invocation::of(&format!("restore - --members 1 --lock-pause 0s --server {}", node.admin())).input(file);
+    let report = cluster.dir().join("report.json");
+    let command = format!("restore - --members 1 --lock-pause 0s --report {}", report.display());
+    let restore = |file| Invocation::of(&format!("{command} --server {}", node.admin())).input(file);
     restore(&file).fails(1, "already belongs to cluster").await;
     let (mut tokens, mut ids) = (vec![token(node, "x").await], vec![cluster_id(node).await]);
     for _ in 0..2 {
@@ -132,6 +133,11 @@ async fn one_file_restored_twice_into_a_running_node_tokens_only_rise() {
     assert!(restore(&file).text().await.contains("already restored from this backup"));
     restore(&other).fails(1, "already belongs to cluster").await;
     assert_eq!((charge(node, "paid-a", 1).await, cluster_id(node).await), (91, ids[2].clone()));
+    let report: serde_json::Value = serde_json::from_slice(&std::fs::read(report).unwrap()).unwrap();
+    assert_eq!(report["clusterId"], ids[2]);
+    assert_eq!(report["file"], "the pipe");
+    let created = format!(r#""createdAt":"{}"#, report["backupTime"].as_str().unwrap().trim_end_matches('Z'));
+    assert!(String::from_utf8_lossy(&file).contains(&created), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use bytes::BytesMut;
+use chrono::SecondsFormat;
 use futures::TryStreamExt as _;
 use quorate_api::Duration as Span;
 use quorate_api::http::RestoreAnswer;
@@ -12,6 +13,7 @@ use quorate_limits::Date;
 use quorate_limits::feature_level::Level;
 use quorate_node_platform::{Platform as _, Tokio};
 use quorate_node_replica::backup_file::{self, Header, Reader, Restored};
+use serde_json::json;
 
 use super::data_directory;
 use super::describe::{load, what_it_lacks};
@@ -48,6 +50,9 @@ pub struct RestoreArgs {
     /// Exit with 3 instead of 1 if FILE is a directory or a prefix without any backup, so that a script can start empty
     #[arg(long)]
     pub optional: bool,
+    /// Write which backup the running node has received to this file, as JSON with `file`, `backupTime` and `clusterId`
+    #[arg(long, value_name = "FILE", conflicts_with = "data_dir")]
+    pub report: Option<PathBuf>,
     #[command(flatten)]
     pub server: ServerArgs,
 }
@@ -81,6 +86,9 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
         let server = args.server.server(ADMIN_PORT)?;
         let (header, answer) = into_node(&file, &server, args).await.map_err(Failure::Failed)?;
         let cluster = escaped(&answer.cluster_id.unwrap_or_default());
+        if let Some(path) = &args.report {
+            write_report(path, &file, &header, &cluster);
+        }
         let Some(pause_seconds) = answer.lock_pause_seconds else {
             println!(
                 "{server} belongs to cluster {cluster}, which was already restored from this backup; nothing was changed"
@@ -107,6 +115,17 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
         println!("The other {others} must start with an empty DATA_DIR and BOOTSTRAP_EXPECT=0.");
     }
     Ok(())
+}
+
+/// The operator reads this. An error is only a warning, because the restore has succeeded.
+fn write_report(path: &Path, file: &Location, header: &Header, cluster: &str) {
+    // A stale state can be much older than its file.
+    let time = header.date().filter(|_| header.stale).unwrap_or(header.created_at);
+    let time = time.to_rfc3339_opts(SecondsFormat::Secs, true);
+    let report = json!({"clusterId": cluster, "file": file.to_string(), "backupTime": time});
+    if let Err(error) = std::fs::write(path, format!("{report}\n")) {
+        eprintln!("warning: the backup was restored, but the report {} cannot be written: {error}", path.display());
+    }
 }
 
 async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Result<(Header, RestoreAnswer), String> {

@@ -22,18 +22,22 @@ use super::s3_environment::s3_environment;
 use super::{HASH_ANNOTATION, hash};
 use crate::cluster::build::owned;
 use crate::cluster::validate::DesiredCluster;
+use crate::inherited::inherit;
 use crate::names::CONTAINER;
 use crate::ports::ADMIN_PORT;
+use crate::version::numbers;
 
 /// Selects the Jobs of all clusters, and their pods.
 pub const ANY_JOB: &str = "app.kubernetes.io/name=quorate,app.kubernetes.io/component=backup";
 pub(super) const JOB_CONTAINER: &str = "backup";
+/// Where a Job mounts the claim with the backups.
+pub(super) const CLAIM_PATH: &str = "/backups/";
 /// The annotation of a restore with the id of the empty node that receives the backup.
 const NODE_ANNOTATION: &str = "quorate.dev/node-id";
 /// A Job that hangs must end, because it blocks the next ones.
 const DEADLINE_SECONDS: i64 = 3600;
 /// How long a finished restore is kept. A failed one is started again afterwards.
-const RESTORE_KEPT_SECONDS: i32 = 3600;
+pub(super) const RESTORE_KEPT_SECONDS: i32 = 3600;
 /// Kubernetes retries after 10, 20 and 40 s, which outlasts an election and a cached DNS answer.
 const RETRIES: i32 = 3;
 /// Only the group of the pod may read keys.
@@ -49,7 +53,9 @@ enum Storage<'a> {
 }
 
 pub(super) fn metadata(desired: &DesiredCluster, name: String) -> ObjectMeta {
-    ObjectMeta { labels: Some(desired.names.job_labels()), ..owned(desired, name) }
+    let mut metadata = owned(desired, name);
+    metadata.labels.get_or_insert_default().extend(desired.names.job_labels());
+    metadata
 }
 
 pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &Backup) -> CronJob {
@@ -58,12 +64,13 @@ pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &B
         (format!("s3://{}/{}/", s3.bucket, prefix.trim_end_matches('/')), Storage::S3(s3.connection()))
     } else {
         let name = backup.claim_name.as_deref().unwrap_or_default();
-        ("/backups/".to_owned(), Storage::Claim { name, directory: Some(desired.names.cluster()) })
+        (CLAIM_PATH.to_owned(), Storage::Claim { name, directory: Some(desired.names.cluster()) })
     };
     let arguments = vec!["backup".to_owned(), file, format!("--keep={}", backup.keep)];
     let spec = job_spec(desired, nodes, arguments, &desired.names.peers(), storage);
     // Jobs inherit it, so it shows which were created from an earlier spec.
     let annotations = Some([(HASH_ANNOTATION.to_owned(), hash(&spec))].into());
+    let of_jobs = ObjectMeta { labels: Some(desired.names.job_labels()), annotations, ..ObjectMeta::default() };
     // Kubernetes knows a zone only in its exact spelling.
     let time_zone = backup.time_zone.as_ref().map(|zone| time_zone_name(zone).unwrap_or_else(|| zone.clone()));
     CronJob {
@@ -76,11 +83,7 @@ pub(super) fn cron_job(desired: &DesiredCluster, nodes: &StatefulSet, backup: &B
             successful_jobs_history_limit: Some(1),
             failed_jobs_history_limit: Some(1),
             job_template: JobTemplateSpec {
-                metadata: Some(ObjectMeta {
-                    labels: Some(desired.names.job_labels()),
-                    annotations,
-                    ..ObjectMeta::default()
-                }),
+                metadata: Some(inherit(&desired.spec.inherited_metadata, of_jobs)),
                 spec: Some(spec),
             },
             ..CronJobSpec::default()
@@ -105,21 +108,28 @@ pub(super) fn restore_job(
     } else {
         let name = restore.claim_name.as_deref().or_else(|| backup?.claim_name.as_deref());
         let name = name.ok_or("spec.restore.from is a path, but no claim is named; set spec.restore.claimName")?;
-        (format!("/backups/{from}"), Storage::Claim { name, directory: None })
+        (format!("{CLAIM_PATH}{from}"), Storage::Claim { name, directory: None })
     };
     let mut arguments = vec!["restore".to_owned(), file, format!("--members={}", desired.replicas)];
     arguments.extend(restore.lock_pause.map(|pause| format!("--lock-pause={pause}")));
     arguments.extend(is_optional.then(|| "--optional".to_owned()));
+    arguments.extend(writes_report(desired).then(|| "--report=/dev/termination-log".to_owned()));
     // Always the same pod: two nodes that restore would become two clusters.
     let host = format!("{}.{}", desired.names.pod(0), desired.names.peers());
     let pod_failure_policy = is_optional.then(end_without_backup);
     let spec = JobSpec { pod_failure_policy, ..job_spec(desired, nodes, arguments, &host, storage) };
-    let annotations = Some([(NODE_ANNOTATION.to_owned(), format!("{node:016x}"))].into());
+    let mut metadata = metadata(desired, desired.names.restore_job());
+    metadata.annotations.get_or_insert_default().insert(NODE_ANNOTATION.to_owned(), format!("{node:016x}"));
     Ok(Job {
-        metadata: ObjectMeta { annotations, ..metadata(desired, desired.names.restore_job()) },
+        metadata,
         spec: Some(JobSpec { ttl_seconds_after_finished: Some(RESTORE_KEPT_SECONDS), ..spec }),
         status: None,
     })
+}
+
+/// Whether the nodes' image has `restore --report`.
+pub(super) fn writes_report(desired: &DesiredCluster) -> bool {
+    numbers(&desired.spec.version) >= vec![0, 6]
 }
 
 /// Ends the Job without a retry if `restore --optional` finds no backup. It is the only rule, so the Job's reason tells.
@@ -178,7 +188,7 @@ fn job_spec(
         active_deadline_seconds: Some(DEADLINE_SECONDS),
         backoff_limit: Some(RETRIES),
         template: PodTemplateSpec {
-            metadata: Some(pod_metadata(desired)),
+            metadata: Some(inherit(&desired.spec.inherited_metadata, pod_metadata(desired))),
             spec: Some(PodSpec {
                 // Their affinity to pods is left out: it separates the voters, and could exclude every machine.
                 affinity: node_affinity.map(|it| Affinity { node_affinity: Some(it), ..Affinity::default() }),

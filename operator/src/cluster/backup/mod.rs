@@ -1,6 +1,7 @@
 //! Scheduled backups and `spec.restore`. Jobs with the nodes' image do the work, so no backup passes through the operator.
 //! `jobs` builds them, `credential` their certificate, and `results` reads how they ended. `scheduled` manages the
-//! `CronJob`, `cron` knows when that is due, and `backed_up` turns the status into a condition.
+//! `CronJob`, `cron` knows when that is due, and `backed_up` turns the status into a condition. `restored` reports
+//! which backup a cluster has started from.
 //!
 //! Errors become part of the status of the backups or of the restore, and never delay a repair of the cluster. A cluster
 //! without backups costs no request.
@@ -9,6 +10,7 @@ mod backed_up;
 mod credential;
 mod cron;
 mod jobs;
+mod restored;
 mod results;
 mod s3_environment;
 mod scheduled;
@@ -64,7 +66,7 @@ impl Backups<'_> {
         self,
         before: &RateLimitClusterStatus,
     ) -> (Option<BackupStatus>, Option<RestoreStatus>, Duration) {
-        let mut restore = self.restore_status(before.restore.as_ref());
+        let mut restore = self.restore_status(before.restore.as_ref()).await;
         let has_started_empty = |restore: &RestoreStatus| restore.no_backup.is_some() && self.state.bootstrap.is_some();
         let is_pending =
             |restore: Option<&RestoreStatus>| restore.is_some_and(|it| !it.completed && !has_started_empty(it));
@@ -108,11 +110,9 @@ impl Backups<'_> {
         matches!(self.plan.reason, Reason::Restoring | Reason::RestoreFailed) && self.desired.restore_request.is_none()
     }
 
-    fn restore_status(self, before: Option<&RestoreStatus>) -> Option<RestoreStatus> {
+    async fn restore_status(self, before: Option<&RestoreStatus>) -> Option<RestoreStatus> {
         match &self.state.bootstrap {
-            Some(BootstrapRecord::Restored { from, .. }) => {
-                Some(RestoreStatus { from: shortened(from), completed: true, ..RestoreStatus::default() })
-            }
+            Some(BootstrapRecord::Restored { cluster, from }) => Some(self.restored(cluster, from, before).await),
             Some(_) => before.filter(|before| before.no_backup.is_some()).cloned(),
             None if self.awaits_job() => {
                 let from = self.desired.spec.restore.as_ref()?.from.clone()?;

@@ -83,7 +83,7 @@ fn condition<'a>(job: &'a Job, type_: &str) -> Option<&'a JobCondition> {
 }
 
 /// A service mesh may have added other containers.
-fn container_state(pod: &Pod) -> Option<&ContainerState> {
+pub(super) fn container_state(pod: &Pod) -> Option<&ContainerState> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
     containers.iter().find(|container| container.name == JOB_CONTAINER)?.state.as_ref()
 }

@@ -51,8 +51,7 @@ impl Scene {
     }
 
     fn has_metric(&self, name: &str, value: i64) -> bool {
-        let text = String::from_utf8(self.reconciler.context.metrics.text().unwrap()).unwrap();
-        text.contains(&format!("quorate_operator_backup_{name}{{cluster=\"shop/edge\"}} {value}\n"))
+        self.has_series(&format!("backup_{name}"), value)
     }
 }
 
@@ -201,4 +200,35 @@ async fn recovered_cluster_is_accepted_with_its_new_id() {
     assert_eq!(scene.status()["clusterId"], "c2");
     assert_eq!(scene.condition("Progressing"), "Progressing=False Steady");
     assert!(!scene.kubernetes.writes().iter().any(|write| write.contains("/bootstrap")));
+}
+
+#[tokio::test]
+async fn restored_cluster_keeps_the_file_and_time_that_its_job_reports() {
+    let scene = Scene::started().await;
+    scene.set_spec(json!({"restore": {"from": "edge/", "claimName": "backups"}})).await;
+    let asks_for_report = || scene.kubernetes.get(RESTORE_JOB).unwrap().to_string().contains("--report=");
+    assert!(!asks_for_report(), "an older image would reject the flag");
+    scene.kubernetes.change(CLUSTER, &json!({"spec": {"version": "0.6.0"}}));
+    scene.settle().await;
+    assert!(asks_for_report());
+    for ordinal in 0..3 {
+        scene.kubernetes.set_node(ordinal, Some(member(ordinal)));
+    }
+    scene.settle().await;
+    let restored = Timestamp::from_second(Timestamp::now().as_second()).unwrap();
+    scene.kubernetes.change(BOOTSTRAP_RECORD, &json!({"metadata": {"creationTimestamp": Time(restored)}}));
+    for cluster in ["earlier", "c1"] {
+        let file = format!("/backups/edge/{cluster}.backup");
+        let report = json!({"clusterId": cluster, "file": file, "backupTime": "2026-01-01T00:00:00Z"});
+        scene.pod_of_job(&json!("job"), &json!({"terminated": {"exitCode": 0, "message": report.to_string()}}));
+        scene.reconcile().await.unwrap();
+    }
+    scene.kubernetes.remove("/api/v1/namespaces/shop/pods/job");
+    scene.reconcile().await.unwrap();
+    let expected = json!({
+        "from": "edge/", "completed": true, "completionTime": Time(restored),
+        "file": "edge/c1.backup", "backupTime": "2026-01-01T00:00:00Z",
+    });
+    assert_eq!(scene.status()["restore"], expected);
+    assert!(scene.has_series("restore_timestamp_seconds", restored.as_second()));
 }
