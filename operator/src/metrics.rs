@@ -13,6 +13,7 @@ use prometheus::{
 };
 use quorate_crds::cluster::CLUSTER_KIND;
 use quorate_crds::cluster_backup::BackupStatus;
+use quorate_crds::{RateLimitClusterStatus, Reason};
 
 /// Upper bounds in seconds, for reads only, for reads and writes, and for nodes that do not respond.
 const RECONCILE_BUCKETS: [f64; 10] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
@@ -32,6 +33,8 @@ pub struct Metrics {
     clusters: IntGaugeVec,
     backup_success: IntGaugeVec,
     backup_failing: IntGaugeVec,
+    claim_deleted: IntGaugeVec,
+    restore_time: IntGaugeVec,
     policy_pushes: IntCounterVec,
     pub policy_spread: Histogram,
     pub policy_status_writes: IntCounter,
@@ -48,6 +51,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
+    #[allow(clippy::too_many_lines, reason = "it is the table of all metrics")]
     pub fn new() -> prometheus::Result<Self> {
         let mut all = Registered::default();
         let reconciles = HistogramOpts::new(
@@ -93,6 +97,16 @@ impl Metrics {
                 "quorate_operator_backup_failing",
                 "1 while the condition `BackedUp` is `False`: the last backup has failed, backups are overdue, or none \
                  can be scheduled.",
+                &["cluster"],
+            )?,
+            claim_deleted: all.gauges(
+                "quorate_operator_claim_deleted",
+                "1 while the cluster reports `ClaimDeleted`: a member loses its data when its pod stops.",
+                &["cluster"],
+            )?,
+            restore_time: all.gauges(
+                "quorate_operator_restore_timestamp_seconds",
+                "When the cluster was restored from a backup; 0 if it never was.",
                 &["cluster"],
             )?,
             policy_pushes: all.counters(
@@ -206,14 +220,17 @@ impl Metrics {
     /// `None` removes the series of a cluster.
     pub fn set_backups(&self, cluster: &str, status: Option<&BackupStatus>, is_failing: bool) {
         let success = status.map(|status| status.last_success_time.as_ref().map_or(0, |time| time.0.as_second()));
-        let failing = status.map(|_| is_failing.into());
-        for (gauge, value) in [(&self.backup_success, success), (&self.backup_failing, failing)] {
-            match value {
-                Some(value) => gauge.with_label_values(&[cluster]).set(value),
-                // It is an error if the cluster never had backups.
-                None => drop(gauge.remove_label_values(&[cluster])),
-            }
-        }
+        set_series(&self.backup_success, cluster, success);
+        set_series(&self.backup_failing, cluster, status.map(|_| is_failing.into()));
+    }
+
+    /// Records whether a cluster is about to lose data, and when a backup has replaced it. `None` removes its series.
+    pub fn set_data_loss(&self, cluster: &str, status: Option<&RateLimitClusterStatus>) {
+        let is_deleted =
+            status.map(|status| status.conditions.iter().any(|it| it.reason == Reason::ClaimDeleted.as_str()));
+        set_series(&self.claim_deleted, cluster, is_deleted.map(i64::from));
+        let restored = status.map(|status| status.restore.as_ref()?.completion_time.as_ref());
+        set_series(&self.restore_time, cluster, restored.map(|time| time.map_or(0, |time| time.0.as_second())));
     }
 
     /// Removes a group whose objects no longer exist.
@@ -243,6 +260,15 @@ impl Metrics {
         let mut text = Vec::new();
         TextEncoder::new().encode(&self.registered.registry.gather(), &mut text)?;
         Ok(text)
+    }
+}
+
+/// `None` removes the series.
+fn set_series(gauge: &IntGaugeVec, cluster: &str, value: Option<i64>) {
+    match value {
+        Some(value) => gauge.with_label_values(&[cluster]).set(value),
+        // It is an error if the series does not exist.
+        None => drop(gauge.remove_label_values(&[cluster])),
     }
 }
 
@@ -329,6 +355,7 @@ mod tests {
         metrics.bindings_pushed("taken");
         metrics.set_binding_problems(&["a/b".to_owned()], &["a/c".to_owned()]);
         metrics.gateway_object_written("ReferenceGrant", "create");
+        metrics.set_data_loss("a/b", Some(&RateLimitClusterStatus::default()));
         metrics.set_backups("a/b", Some(&BackupStatus::default()), false);
         metrics.set_conditions("RateLimitCluster", "a/b".to_owned(), &ready(ConditionStatus::True, Reason::Serving));
         let text = text(&metrics);

@@ -639,3 +639,39 @@ tests:
       exp_annotations:
         summary: 'overrides that are not enforced: 3'
         runbook_url: docs/guides/runbook.md#overrides-are-not-enforced
+- name: the claims of a cluster are deleted, and it is restored
+  interval: 1m
+  input_series:
+  - {series: 'quorate_operator_claim_deleted{cluster="shop/edge"}', values: '0 1x20 0x9'}
+  - {series: 'quorate_operator_cluster_condition{cluster="shop/edge", condition="Degraded"}', values: '0 1x20 0x9'}
+  - {series: 'quorate_operator_cluster_condition{cluster="shop/edge", condition="Ready"}', values: '1x30'}
+  - {series: 'quorate_operator_cluster_condition{cluster="bank/edge", condition="Degraded"}', values: '1x30'}
+  - {series: 'quorate_operator_cluster_condition{cluster="bank/edge", condition="Ready"}', values: '0x30'}
+  - {series: 'quorate_operator_restore_timestamp_seconds{cluster="shop/edge"}', values: '0x24 1500x5'}
+  # A day before the test's clock starts.
+  - {series: 'quorate_operator_restore_timestamp_seconds{cluster="bank/edge"}', values: '-86400x30'}
+  alert_rule_test:
+  - {eval_time: 0m, alertname: QuorateClaimDeleted, exp_alerts: []}
+  - eval_time: 1m
+    alertname: QuorateClaimDeleted
+    exp_alerts:
+    - exp_labels: {cluster: shop/edge, severity: critical}
+      exp_annotations:
+        summary: a PVC that the cluster shop/edge still uses was deleted; back up now
+        runbook_url: docs/guides/runbook.md#a-pvc-was-deleted
+  - {eval_time: 10m, alertname: QuorateClusterDegraded, exp_alerts: []}
+  - eval_time: 17m
+    alertname: QuorateClusterDegraded
+    exp_alerts:
+    - exp_labels: {cluster: shop/edge, severity: warning}
+      exp_annotations:
+        summary: the cluster shop/edge serves requests, but is degraded
+        runbook_url: docs/guides/runbook.md#a-cluster-is-degraded
+  - {eval_time: 20m, alertname: QuorateClusterRestored, exp_alerts: []}
+  - eval_time: 26m
+    alertname: QuorateClusterRestored
+    exp_alerts:
+    - exp_labels: {cluster: shop/edge, severity: warning}
+      exp_annotations:
+        summary: the cluster shop/edge was restored from a backup, and lacks all later usage
+        runbook_url: docs/guides/runbook.md#a-cluster-was-restored

@@ -283,6 +283,29 @@ groups:
     annotations:
       summary: the cluster {{ $labels.cluster }} is not ready
       runbook_url: docs/guides/runbook.md#a-cluster-is-not-ready
+  - alert: QuorateClusterDegraded
+    expr: >-
+      max by (cluster) (quorate_operator_cluster_condition{condition="Degraded"}) == 1
+      unless max by (cluster) (quorate_operator_cluster_condition{condition="Ready"}) == 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: the cluster {{ $labels.cluster }} serves requests, but is degraded
+      runbook_url: docs/guides/runbook.md#a-cluster-is-degraded
+  # No delay: the data is gone as soon as the pod stops.
+  - alert: QuorateClaimDeleted
+    expr: max by (cluster) (quorate_operator_claim_deleted) == 1
+    labels: {severity: critical}
+    annotations:
+      summary: a PVC that the cluster {{ $labels.cluster }} still uses was deleted; back up now
+      runbook_url: docs/guides/runbook.md#a-pvc-was-deleted
+  # With `spec.restore`, a cluster that has lost all its data is healthy again before any other alert fires.
+  - alert: QuorateClusterRestored
+    expr: time() - (max by (cluster) (quorate_operator_restore_timestamp_seconds) != 0) < 86400
+    labels: {severity: warning}
+    annotations:
+      summary: the cluster {{ $labels.cluster }} was restored from a backup, and lacks all later usage
+      runbook_url: docs/guides/runbook.md#a-cluster-was-restored
   - alert: QuoratePoliciesNotEnforced
     expr: sum(quorate_operator_objects{kind="QuotaPolicy", condition="Enforced", status="False"}) > 0
     for: 15m
