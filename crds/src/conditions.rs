@@ -66,8 +66,8 @@ pub const STALLED_AT_ONCE: [Reason; 6] = [
     Reason::FounderLost,
 ];
 /// The other problems of a cluster that do not end before somebody changes something.
-const CLUSTER_STALLED_LATER: [Reason; 4] =
-    [Reason::VolumeNotExpandable, Reason::RestoreFailed, Reason::NotOurs, Reason::Refused];
+const CLUSTER_STALLED_LATER: [Reason; 5] =
+    [Reason::VolumeNotExpandable, Reason::RestoreFailed, Reason::NotOurs, Reason::Refused, Reason::StorageClassMissing];
 /// Why an object is not enforced while it makes progress.
 const ON_ITS_WAY: [Reason; 3] = [Reason::NotSent, Reason::Spreading, Reason::WaitingForGateway];
 
@@ -301,7 +301,7 @@ mod tests {
         let of_others = "ClusterNotFound ClusterDeleted NamespaceNotAllowed Unsupported OwnedElsewhere TooMany \
                          PolicyNotFound LimitNotFound Hidden TargetNotFound Conflicted GatewayApiDisabled \
                          ClientCertificateNeeded GatewayRefused CountsNothing RouteBroken \
-                         VolumeNotExpandable RestoreFailed NotOurs Refused";
+                         VolumeNotExpandable RestoreFailed NotOurs Refused StorageClassMissing";
         for &reason in Reason::ALL {
             let mut conditions = Vec::new();
             let seen = [10, 69, 70, 500].map(|second| report(&mut conditions, reason, 1, second));

@@ -118,7 +118,7 @@ reasons! {
         "The cluster matches its spec, and no operation is in progress.",
         "Nothing.";
     AsWanted [Degraded = False]:
-        "Every voter is healthy.",
+        "Every voter is healthy, except one that the operator has just stopped or is adding.",
         "Nothing.";
     SameVersion [Upgradeable = True]:
         "All members are healthy and run the same version.",
@@ -168,7 +168,10 @@ reasons! {
         "Volumes are growing to `spec.storage.size`.",
         "Wait. If this takes long, run `kubectl describe persistentvolumeclaim`: some drivers need the pod restarted.";
     ChangingStorage [Progressing = True, Upgradeable = False]:
-        "`spec.storage` has changed before any volume existed. The StatefulSet and its unbound claims are created again.",
+        "The StatefulSet is created again, because its template for claims cannot change. Pods with a volume keep running.",
+        "Wait.";
+    ReplacingMember [Progressing = True, Upgradeable = False]:
+        "A member leaves the cluster, and its pod joins again with a new volume.",
         "Wait.";
     ChangingSettings [Progressing = True]:
         "The nodes have not accepted `spec.countersMax` yet.",
@@ -190,10 +193,13 @@ reasons! {
         "The cluster is being deleted.",
         "Wait.";
     WaitingForPerson [Progressing = True, Upgradeable = False]:
-        "`spec.rollout.strategy` is `Manual`, and some pods still run the previous template.",
-        "Delete the pods that `status.nextSteps` lists, one at a time and in that order.";
+        "The next step is yours: `spec.rollout.strategy` is `Manual`, or a pod might not get its data back after a restart.",
+        "Do what the message says, for one pod at a time. `status.nextSteps` has the order.";
 
     // RateLimitCluster: problems
+    StorageClassMissing [Progressing = False, Degraded = True, Upgradeable = False]:
+        "The new storage class does not exist, so the volumes keep their class.",
+        "Create the StorageClass, or correct `spec.storage.storageClassName`.";
     NoLeader [Ready = False, QuorumHealthy = False, Progressing = True, Degraded = True, Upgradeable = False]:
         "No node knows a leader, so requests are answered as unavailable.",
         "Wait: an election takes about a second. If there is still no leader, see QuorumLost.";
@@ -204,11 +210,40 @@ reasons! {
          `kubectl quorate recover NAME` to continue with the data of a surviving pod, or restore a backup \
          (docs/guides/backup.md).";
     Unreachable [Ready = Unknown, QuorumHealthy = Unknown, Degraded = Unknown, Upgradeable = Unknown]:
-        "No pod answers the operator. The pods may still serve requests.",
-        "Check the network between the operator and the pods, including NetworkPolicies.";
+        "Too few pods answer the operator to know the state of the cluster. The pods may still serve requests.",
+        "Check that the pods run, and the network between the operator and them, including NetworkPolicies. After the \
+         operator was reinstalled, wait two minutes for the pods to load its certificate.";
     MemberUnhealthy [Degraded = True, Upgradeable = False]:
         "A member is unreachable or lags behind, so the cluster tolerates fewer further failures.",
-        "Check the pod and the node of the member that `status.members` shows as unreachable or lagging.";
+        "Run `kubectl describe pod POD`, and check its node. If that node or the volume is lost, run \
+         `kubectl quorate replace NAME POD`.";
+    NodeDown [Degraded = True]:
+        "The Kubernetes node of a pod is not ready, and the pod does not respond.",
+        "Start the node again. If it will not return, run `kubectl quorate replace NAME POD`.";
+    VolumeUnreachable [Degraded = True]:
+        "A pod's volume is on a node that the pod cannot use: the node is down, cordoned, deleted or full, or \
+         `spec.placement` excludes it.",
+        "The pod's Events have the scheduler's reason. Make the volume's node available to the pod again, or move the \
+         member to a new volume: `kubectl quorate replace NAME POD`.";
+    ClaimDeleted [Degraded = True, Upgradeable = False]:
+        "The claim of a member was deleted, which cannot be undone. Kubernetes keeps it only until its pod stops.",
+        "Run `kubectl quorate backup NAME -o FILE` now. Do not delete pods or drain their nodes. Then run \
+         `kubectl quorate replace NAME POD`.";
+    TooFewVoters [Degraded = True, Upgradeable = False]:
+        "The cluster has fewer voters than `spec.replicas` asks for, so it tolerates fewer failures.",
+        "Read the condition `Progressing`: it says what the operator waits for.";
+    PodNotReady [Degraded = True, Upgradeable = False]:
+        "A pod has not been ready for 15 s, for example because its disk is full or its data directory has disappeared.",
+        "Run `kubectl describe pod POD` and `kubectl logs POD`.";
+    MajorityOnOneNode [Degraded = True]:
+        "A majority of the voters runs on one of several nodes. If that node fails, the cluster loses its quorum.",
+        "Make sure that at least three nodes can take a pod with a new volume, then run \
+         `kubectl quorate replace NAME POD`.";
+    MajorityInOneZone [Degraded = True, Degraded = False]:
+        "A majority of the voters runs in one of several zones. If that zone fails, the cluster loses its quorum. With \
+         only two zones this cannot be avoided, so `Degraded` is `False`.",
+        "Make sure that at least three zones can take a pod with a new volume, then run \
+         `kubectl quorate replace NAME POD`.";
     PodCannotStart [Degraded = True]:
         "Kubernetes cannot create or start a pod, or finds no volume for its claim. The message has Kubernetes' reason.",
         "Correct what the message names: the cluster's spec, a Secret, a ResourceQuota, a StorageClass or the nodes. \
@@ -233,8 +268,8 @@ reasons! {
         "The volumes would fill up before the cluster has `spec.countersMax` counters.",
         "Raise `spec.storage.size` to `status.capacity.storageNeeded`, or lower `spec.countersMax`.";
     MemoryTooSmall [Degraded = True]:
-        "Pods would exceed their memory limit before the cluster has `spec.countersMax` counters.",
-        "Raise `spec.resources.limits.memory` to `status.capacity.memoryNeeded`, or lower `spec.countersMax`.";
+        "Pods would exceed their memory limit before the cluster has its maximum number of counters.",
+        "Raise `spec.resources.limits.memory` to `status.capacity.memoryNeeded`, or set a lower `spec.countersMax`.";
     RolloutStalled [Degraded = True]:
         "An operation is taking longer than `rollout.progressDeadline`.",
         "Check `status.operation` and `status.nextSteps`. You can safely restore the previous spec: pods that never \

@@ -35,10 +35,10 @@
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, delete]
-# The record of the bootstrap. It is never changed, and deleted only to restore a cluster that has lost all data.
+# The record of the bootstrap. Only its metadata changes. It is deleted only to restore a cluster that has lost all data.
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [get, create, delete]
+  verbs: [get, create, patch, delete]
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, delete]
@@ -48,6 +48,12 @@
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, watch, patch, delete]
+{{- if not .Values.watchNamespaces }}
+# To replace no volume for a storage class that does not exist.
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses]
+  verbs: [get]
+{{- end }}
 # The certificates and keys that nodes mount, and those of another issuer. Listing is not allowed.
 - apiGroups: [""]
   resources: [secrets]
@@ -59,6 +65,12 @@
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [{{ if .Values.watchNamespaces }}get{{ else }}list, watch{{ end }}]
+{{- if not .Values.watchNamespaces }}
+# To report a node that is down, and a majority of the voters on one node or in one zone.
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [list]
+{{- end }}
 # To report why Kubernetes cannot create or start a pod, a volume or a Job.
 - apiGroups: [""]
   resources: [events]

@@ -1,23 +1,27 @@
 //! Computes the conditions of a `RateLimitCluster`. Pure: the same state results in the same conditions, so nothing is
 //! written until something changes.
 
+mod data_at_risk;
+mod degraded;
+mod redundancy;
+mod spread;
+
 use std::collections::BTreeSet;
 
-use quorate_crds::conditions::Finding;
+use quorate_crds::conditions::{Finding, MESSAGE_CHARS_MAX};
 use quorate_crds::{ConditionStatus, ConditionType, FieldError, Reason};
 
 use super::encryption::Encryption;
 use super::operation::InFlight;
 use super::plan::Plan;
-use super::state::{ClusterState, MemberState, Membership};
+use super::state::{ClusterState, Membership};
 use super::validate::DesiredCluster;
+pub use degraded::may_lack_redundancy;
 
 use ConditionStatus::{False, True, Unknown};
 use ConditionType::{Degraded, Encrypted, Progressing, QuorumHealthy, Ready, Upgradeable};
 
 const NOTHING: &str = "Nothing.";
-/// Maximum length of a description in characters. The remedy must fit after it.
-const WHAT_CHARS_MAX: usize = 768;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Quorum {
@@ -28,7 +32,7 @@ enum Quorum {
     NoLeader,
     /// Too few voters respond to elect a leader.
     Lost,
-    /// No pod responds, so the state is unknown.
+    /// No member responds to the operator, or the leader does not.
     Unknown,
 }
 
@@ -36,7 +40,7 @@ enum Quorum {
 pub enum Progress {
     /// The operation has just started, or there is none. Waiting is normal, so the condition gives no advice.
     Begun,
-    /// Long enough that the condition should say what to check.
+    /// Long enough that the condition should say what to check, and report a member that the operation has stopped.
     Lasting,
     /// Longer than the progress deadline.
     Stalled,
@@ -46,6 +50,12 @@ pub fn evaluate(desired: &DesiredCluster, state: &ClusterState, plan: &Plan, pro
     let quorum = match quorum(state) {
         // The first election is in progress.
         Quorum::NoLeader if plan.operation == Some(InFlight::Bootstrap) => Quorum::NotBootstrapped,
+        // A node names a leader only while it hears from it, and a leader needs a majority.
+        Quorum::NoLeader | Quorum::Lost if state.membership.is_none() && state.knows_leader => Quorum::Unknown,
+        // Only pods with empty disks respond. The others may serve.
+        Quorum::NotBootstrapped if state.was_bootstrapped && state.bootstrap.is_some() && has_silent_pod(state) => {
+            Quorum::Unknown
+        }
         quorum => quorum,
     };
     let evaluation = Evaluation { desired, state, plan, progress, quorum };
@@ -81,10 +91,26 @@ pub fn api_error(cluster: &str, error: &str) -> Vec<Finding> {
 
 /// `what` defaults to the meaning of the reason.
 pub(super) fn message(cluster: &str, reason: Reason, what: &str, with_remedy: bool) -> String {
-    let text = if what.is_empty() { reason.meaning() } else { what }.trim_end_matches('.');
-    let text: String = text.chars().take(WHAT_CHARS_MAX).collect();
+    let what = if what.is_empty() { reason.meaning() } else { what };
     let remedy = reason.remedy_for(cluster);
-    if with_remedy && remedy != NOTHING { format!("{cluster}: {text}. {remedy}") } else { format!("{cluster}: {text}") }
+    render(cluster, what, if with_remedy { &remedy } else { NOTHING })
+}
+
+/// Shortens `what`, so that the remedy always fits into the condition.
+fn render(cluster: &str, what: &str, remedy: &str) -> String {
+    let prefix = format!("{cluster}: ");
+    let suffix = if remedy == NOTHING { String::new() } else { format!(". {remedy}") };
+    let space = MESSAGE_CHARS_MAX.saturating_sub(prefix.len() + suffix.len());
+    let what: String = what.trim_end_matches('.').chars().take(space).collect();
+    format!("{prefix}{what}{suffix}")
+}
+
+fn joined(what: String, cause: Option<String>) -> String {
+    match cause {
+        Some(cause) if what.is_empty() => cause,
+        Some(cause) => format!("{what}; {cause}"),
+        None => what,
+    }
 }
 
 /// Whether the reason is part of a normal operation.
@@ -92,6 +118,7 @@ fn is_progress(reason: Reason) -> bool {
     use Reason::{Founding, ReclaimingStorage, RollingOut, ScalingDown, ScalingUp, WaitingForMembers, WaitingForPods};
     [Founding, ScalingUp, ScalingDown, RollingOut, ReclaimingStorage, WaitingForPods, WaitingForMembers]
         .contains(&reason)
+        || reason == Reason::ReplacingMember
 }
 
 pub(super) fn healthy_voters(membership: &Membership) -> usize {
@@ -112,6 +139,23 @@ fn quorum(state: &ClusterState) -> Quorum {
     if 2 * state.responding_voters().count() > state.voters.len() { Quorum::NoLeader } else { Quorum::Lost }
 }
 
+fn has_silent_pod(state: &ClusterState) -> bool {
+    (0..state.replicas.unwrap_or(0)).any(|ordinal| state.pods.get(&ordinal).is_none_or(|pod| pod.node.is_none()))
+}
+
+struct Problem {
+    reason: Reason,
+    what: String,
+    remedy: String,
+}
+
+impl Problem {
+    /// Puts the name of a pod into the commands of the remedy.
+    fn about(self, pod: &str) -> Self {
+        Self { remedy: self.remedy.replace(" POD", &format!(" {pod}")), ..self }
+    }
+}
+
 struct Evaluation<'a> {
     desired: &'a DesiredCluster,
     state: &'a ClusterState,
@@ -122,9 +166,26 @@ struct Evaluation<'a> {
 
 impl Evaluation<'_> {
     fn finding(&self, condition: ConditionType, status: ConditionStatus, reason: Reason, what: &str) -> Finding {
+        // The general advice suspects the image, among other things.
+        if reason == Reason::WaitingForPods
+            && let Some(cause) = self.obstacle()
+        {
+            let what = joined(what.to_owned(), Some(cause.what));
+            return self.report(condition, status, &Problem { reason, what, remedy: cause.remedy });
+        }
         let is_quiet = self.progress == Progress::Begun && self.plan.operation.is_some() && is_progress(reason);
         let message = message(&self.desired.names.cluster(), reason, what, !is_quiet);
         Finding { condition, status, reason, message }
+    }
+
+    fn problem(&self, reason: Reason, what: String) -> Problem {
+        Problem { reason, what, remedy: reason.remedy_for(&self.desired.names.cluster()) }
+    }
+
+    fn report(&self, condition: ConditionType, status: ConditionStatus, problem: &Problem) -> Finding {
+        let what = if problem.what.is_empty() { problem.reason.meaning() } else { &problem.what };
+        let message = render(&self.desired.names.cluster(), what, &problem.remedy);
+        Finding { condition, status, reason: problem.reason, message }
     }
 
     /// The API server's error, if the operator currently wants to change anything.
@@ -137,12 +198,12 @@ impl Evaluation<'_> {
     }
 
     /// Adds the likely cause to the description of a graver problem.
-    fn with_stuck_pod(&self, what: String) -> String {
-        match &self.state.stuck_pod {
-            Some(cause) if what.is_empty() => cause.clone(),
-            Some(cause) => format!("{what}; {cause}"),
-            None => what,
-        }
+    fn with_cause(&self, what: String) -> String {
+        joined(what, self.obstacle().map(|it| it.what).or_else(|| self.state.stuck_pod.clone()))
+    }
+
+    fn with_obstacle(&self, what: String) -> String {
+        joined(what, self.obstacle().map(|it| it.what))
     }
 
     fn unsupported(&self) -> String {
@@ -153,7 +214,7 @@ impl Evaluation<'_> {
     fn quorum_problem(&self, condition: ConditionType, status: ConditionStatus) -> Option<Finding> {
         match self.quorum {
             Quorum::Lost => {
-                Some(self.finding(condition, status, Reason::QuorumLost, &self.with_stuck_pod(self.missing_voters())))
+                Some(self.finding(condition, status, Reason::QuorumLost, &self.with_cause(self.missing_voters())))
             }
             Quorum::NoLeader => Some(self.finding(condition, status, Reason::NoLeader, "")),
             Quorum::Unknown => Some(self.finding(condition, Unknown, Reason::Unreachable, self.why_unreachable())),
@@ -162,7 +223,9 @@ impl Evaluation<'_> {
     }
 
     fn why_unreachable(&self) -> &'static str {
-        if self.state.is_operator_outside {
+        if self.state.knows_leader {
+            "the cluster has a leader, but it does not answer the operator"
+        } else if self.state.is_operator_outside {
             "no pod answers the operator, which runs outside this Kubernetes cluster: the pods' NetworkPolicy does not \
              admit it to their admin port. Add a policy that does"
         } else {
@@ -208,42 +271,6 @@ impl Evaluation<'_> {
         self.finding(Progressing, status, reason, &what)
     }
 
-    fn degraded(&self) -> Finding {
-        let reason = self.plan.reason;
-        if matches!(reason, Reason::ForeignClaims | Reason::FounderLost | Reason::NotOurs | Reason::RestoreFailed) {
-            return self.finding(Degraded, True, reason, &self.waits_for());
-        }
-        if let Some(what) = self.api_error() {
-            return self.finding(Degraded, True, Reason::Refused, what);
-        }
-        let has_no_quorum = matches!(self.quorum, Quorum::Lost | Quorum::NoLeader);
-        if self.progress == Progress::Stalled && !has_no_quorum {
-            return self.finding(Degraded, True, Reason::RolloutStalled, &self.with_stuck_pod(self.waits_for()));
-        }
-        if let Some(what) = self.state.stuck_pod.as_ref().filter(|_| self.quorum != Quorum::Lost) {
-            return self.finding(Degraded, True, Reason::PodCannotStart, what);
-        }
-        if let Some(problem) = self.quorum_problem(Degraded, True) {
-            return problem;
-        }
-        if self.quorum == Quorum::NotBootstrapped {
-            let reason = if reason == Reason::Restoring { reason } else { Reason::Founding };
-            let message = message(&self.desired.names.cluster(), reason, "there are no problems so far", false);
-            return Finding { condition: Degraded, status: False, reason, message };
-        }
-        if let Some(pod) = self.lost_disk() {
-            return self.finding(Degraded, True, Reason::DiskLost, &format!("pod {pod} came back with an empty disk"));
-        }
-        if let Some(member) = self.unhealthy_members().find(|member| !self.is_in_operation(member)) {
-            let what = format!("member {} is unreachable or lags behind", member.name);
-            return self.finding(Degraded, True, Reason::MemberUnhealthy, &what);
-        }
-        if let Some((reason, what)) = &self.state.capacity.problem {
-            return self.finding(Degraded, True, *reason, what);
-        }
-        self.finding(Degraded, False, Reason::AsWanted, "")
-    }
-
     fn quorum_healthy(&self) -> Finding {
         if self.quorum == Quorum::NotBootstrapped && self.plan.reason == Reason::FounderLost {
             return self.finding(QuorumHealthy, False, Reason::FounderLost, &self.waits_for());
@@ -277,15 +304,14 @@ impl Evaluation<'_> {
             Some(InFlight::ScaleUp) => Some(Reason::ScalingUp),
             Some(InFlight::ScaleDown(_)) => Some(Reason::ScalingDown),
             Some(InFlight::ReplacePod(_)) => Some(Reason::RollingOut),
+            Some(InFlight::ReplaceMember(_)) => Some(Reason::ReplacingMember),
             Some(InFlight::ReclaimClaim(_)) | None => None,
         };
         if let Some(reason) = in_flight {
             return self.finding(Upgradeable, False, reason, "");
         }
-        let lost = self.lost_disk().map(|pod| (Reason::DiskLost, pod));
-        let unhealthy = || Some((Reason::MemberUnhealthy, self.unhealthy_members().next()?.name.clone()));
-        if let Some((reason, pod)) = lost.or_else(unhealthy) {
-            return self.finding(Upgradeable, False, reason, &format!("pod {pod} is not a healthy member"));
+        if let Some(problem) = self.deleted_claims().or_else(|| self.missing_redundancy()) {
+            return self.report(Upgradeable, False, &problem);
         }
         let versions: BTreeSet<_> = self.state.members().filter_map(|member| member.version.as_deref()).collect();
         if versions.len() > 1 {
@@ -323,29 +349,5 @@ impl Evaluation<'_> {
             self.state.voters.values().filter(|ordinal| !responding.contains(ordinal)).map(|o| names.pod(*o)).collect()
         };
         format!("too few voters are reachable; missing: {}", missing.join(", "))
-    }
-
-    /// A pod with a new disk: its node is not a member, but an older member has its name.
-    fn lost_disk(&self) -> Option<String> {
-        let membership = self.state.membership.as_ref()?;
-        self.state.pods.iter().find_map(|(ordinal, pod)| {
-            let name = self.desired.names.pod(*ordinal);
-            let node = pod.node.as_ref().filter(|node| membership.member(node.id).is_none())?;
-            let old = membership.members.iter().any(|member| member.name == name && member.id != node.id);
-            old.then_some(name)
-        })
-    }
-
-    fn unhealthy_members(&self) -> impl Iterator<Item = &MemberState> {
-        self.state.members().filter(|member| !member.healthy())
-    }
-
-    /// Whether the current operation explains that this member is unhealthy.
-    fn is_in_operation(&self, member: &MemberState) -> bool {
-        match self.plan.operation {
-            Some(InFlight::ReplacePod(pod) | InFlight::ScaleDown(pod)) => member.name == self.desired.names.pod(pod),
-            Some(InFlight::ScaleUp) => !member.voter,
-            _ => false,
-        }
     }
 }

@@ -5,7 +5,7 @@
 //! `records` is all that the operator remembers about a cluster in between: `requeue` determines when to reconcile it
 //! again, `api_errors` which errors to report, `applied` which objects need no write, and `leader_poll` detects changes
 //! that no Kubernetes object shows. `renewal` keeps the certificates valid when the stages fail, and `stuck_pods`
-//! explains why a pod does not start.
+//! explains why a pod does not start. `machines` reads the Kubernetes Nodes for `observe`.
 //!
 //! The nodes' autopilot changes the membership. The operator only requests changes, and does what requires Kubernetes:
 //! it manages pods, claims and rollouts.
@@ -27,8 +27,12 @@ mod applied;
 mod apply;
 mod backup;
 mod clocks;
+mod inheritance;
 mod issuer;
 mod leader_poll;
+mod machines;
+mod memory;
+mod moving_pods;
 mod ownership;
 mod prepare;
 mod reconcile;

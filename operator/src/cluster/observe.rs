@@ -14,8 +14,10 @@ use quorate_api::http::ClusterAnswer;
 
 use super::build;
 use super::key_store::{self, StoredKeys};
+use super::machines::{self, Machines};
 use super::ownership::{NameConflict, Ownership};
 use super::validate::DesiredCluster;
+use super::volumes::is_class_missing;
 use crate::context::Context;
 use crate::error::Error;
 use crate::limiter::{Limiters, Target};
@@ -30,6 +32,9 @@ pub struct Observation {
     pub pods: Vec<Pod>,
     /// The claims that the cluster's labels select.
     pub claims: Vec<PersistentVolumeClaim>,
+    pub machines: Machines,
+    /// See [`is_class_missing`].
+    pub is_class_missing: bool,
     pub bootstrap_record: Option<ConfigMap>,
     /// The metadata of the cluster's existing objects, by kind.
     pub objects: Vec<(&'static str, ObjectMeta)>,
@@ -99,7 +104,8 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
     };
     // A single pod needs no disruption budget, so a budget with that name may belong to anyone.
     let set_pods = stateful_set.as_ref().and_then(|set| set.spec.replicas).unwrap_or(0);
-    let needs_budget = desired.replicas > 1 || set_pods > 1;
+    let is_claim_deleted = claims.iter().any(|claim| claim.metadata.deletion_timestamp.is_some());
+    let needs_budget = desired.replicas > 1 || set_pods > 1 || is_claim_deleted;
     let found = [
         ("StatefulSet", stateful_set.as_ref().map(|set| set.metadata.clone())),
         ("ConfigMap", record.as_ref().map(|map| map.metadata.clone())),
@@ -124,12 +130,19 @@ pub(super) async fn observe(context: &Context, desired: &DesiredCluster) -> Resu
     } else {
         StoredKeys::default()
     };
+    let mut machines = Box::pin(machines::read_hosts(context, &pods.items)).await;
     let answers = call_nodes(&context.limiters, &pods.items).await;
+    // A cluster with a silent pod is reconciled often, and has a graver problem than its spread.
+    if answers.len() == pods.items.len() {
+        Box::pin(machines::add_alternatives(context, &pods.items, &mut machines)).await;
+    }
     Ok(Observation {
         objects: found,
+        is_class_missing: Box::pin(is_class_missing(context, desired, stateful_set.as_ref(), &claims.items)).await?,
         stateful_set: stateful_set.filter(|set| is_ours(&set.metadata)),
         pods: pods.items,
         claims: claims.items,
+        machines,
         bootstrap_record: record.filter(|map| is_ours(&map.metadata)),
         name_conflict,
         answers,

@@ -1,17 +1,21 @@
 //! The state of a cluster as the planner needs it, computed from the Kubernetes objects and the nodes' responses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::http::{ClusterAnswer, MemberAnswer, Role};
+use quorate_crds::ConditionType;
 use quorate_crds::cluster_backup::RestoreStatus;
-use quorate_crds::cluster_status::RateLimitClusterStatus;
+use quorate_crds::cluster_status::{Observed, RateLimitClusterStatus};
 
 use super::bootstrap_record::BootstrapRecord;
-use super::build::{ClusterSize, claim_template};
+use super::build::{ClusterSize, claim_template, inherited_by_claims};
 use super::capacity::Capacity;
+use super::conditions::may_lack_redundancy;
 use super::encryption::Encryption;
+use super::machines::machine_of;
+pub use super::machines::{Machine, Machines, Obstacle};
 use super::observe::Observation;
 use super::operation::InFlight;
 use super::ownership::NameConflict;
@@ -20,18 +24,33 @@ use crate::names::{ARGO_CD_ANNOTATIONS, CLUSTER_ID_ANNOTATION, Names, TEMPLATE_A
 
 /// A member counts as caught up if it lags behind the leader by at most this many log entries.
 pub const LAG_MAX: u64 = 1000;
+const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct ClusterState {
     /// The number of replicas in the spec of the `StatefulSet`; `None` if it does not exist.
     pub replicas: Option<usize>,
     /// What the `StatefulSet` requests for each pod.
     pub claim_template: Option<ClaimTemplate>,
+    pub is_set_terminating: bool,
+    /// The time of the last `kubectl rollout restart`, from the template of the `StatefulSet`.
+    pub restarted_at: Option<String>,
+    /// Whether the spec changes the storage class to one that does not exist.
+    pub is_class_missing: bool,
+    /// From the previous status; `None` if this version of the operator has not seen the cluster yet.
+    pub observed: Option<Observed>,
     pub pods: BTreeMap<usize, PodState>,
+    /// The pods whose machines `spec.placement` may no longer allow.
+    pub moving_pods: BTreeSet<usize>,
     pub claims: BTreeMap<usize, ClaimState>,
+    /// The machines of the pods, and some others on which they may run. Empty if the operator may not read Nodes.
+    pub machines: Machines,
     pub bootstrap: Option<BootstrapRecord>,
     /// The committed membership according to the leader; `None` if no node reports that it is the leader.
     pub membership: Option<Membership>,
+    /// Whether a node that responds has a leader, even one that does not respond to the operator.
+    pub knows_leader: bool,
     /// The voters, id to number of their pod, according to the leader, or to any node if there is no leader.
     pub voters: BTreeMap<u64, usize>,
     /// The learners, in the same form and from the same source.
@@ -42,6 +61,10 @@ pub struct ClusterState {
     pub api_error: Option<String>,
     /// A pod that Kubernetes cannot create or start, and why.
     pub stuck_pod: Option<String>,
+    /// A pod that has not been ready for longer than a start takes.
+    pub unready_pod: Option<usize>,
+    /// Whether the previous status has reported a problem for which [`may_lack_redundancy`] is true.
+    pub lacked_redundancy: bool,
     /// Whether the cluster's id was known before, even if no node reports it now.
     pub was_bootstrapped: bool,
     pub restore: Option<RestoreStatus>,
@@ -52,14 +75,20 @@ pub struct ClusterState {
     pub is_operator_outside: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodState {
     pub uid: String,
     /// The name of the template from which it was created.
     pub template: String,
+    /// The last `kubectl rollout restart` before it was created.
+    pub restarted_at: Option<String>,
+    pub is_unschedulable: bool,
     pub ready: bool,
     pub terminating: bool,
     pub node: Option<NodeState>,
+    /// The name of its Kubernetes Node, once it is scheduled.
+    pub machine: Option<String>,
+    pub obstacle: Option<Obstacle>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,10 +106,12 @@ pub struct NodeState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClaimTemplate {
     pub size_bytes: u64,
+    /// Identifies the `spec.inheritedMetadata` that new claims get.
+    pub inherited: Option<String>,
     pub class: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct ClaimState {
     pub uid: String,
@@ -88,6 +119,7 @@ pub struct ClaimState {
     pub cluster: Option<String>,
     /// Whether it waits for any new volume: it is not bound, and names neither a volume nor a source of data.
     pub is_blank: bool,
+    pub class: Option<String>,
     pub is_protected_from_argo_cd: bool,
     /// Whether the `RateLimitCluster` owns it, so that it is deleted with the cluster.
     pub is_deleted_with_cluster: bool,
@@ -103,6 +135,7 @@ pub struct Membership {
 
 /// A member according to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct MemberState {
     pub id: u64,
     /// The name of its pod.
@@ -112,6 +145,8 @@ pub struct MemberState {
     pub reachable: bool,
     /// Whether it has caught up with the leader ([`LAG_MAX`]).
     pub caught_up: bool,
+    /// Whether it is being decommissioned, which cannot be taken back.
+    pub leaving: bool,
     pub version: Option<String>,
 }
 
@@ -132,6 +167,7 @@ impl Membership {
             voter: member.role == Role::Voter,
             reachable: member.reachable,
             caught_up: is_caught_up(member, lagged(member.id.0)),
+            leaving: leader.intents.iter().any(|intent| intent.member == member.id),
             version: member.version.clone(),
         });
         Self { leader: leader.node.0, term: leader.term, members: members.collect() }
@@ -154,7 +190,7 @@ impl ClusterState {
         let pods = observation.pods.iter().filter_map(|pod| {
             let name = pod.metadata.name.as_deref()?;
             let answer = observation.answers.iter().find(|(pod, _)| pod == name).map(|(_, answer)| answer);
-            Some((names.ordinal_of_pod(name)?, PodState::new(pod, answer, membership.as_ref())))
+            Some((names.ordinal_of_pod(name)?, PodState::new(pod, answer, membership.as_ref(), &observation.machines)))
         });
         let claims = observation.claims.iter().filter_map(|claim| {
             Some((names.ordinal_of_claim(claim.metadata.name.as_deref()?)?, ClaimState::new(claim, uid)))
@@ -165,15 +201,26 @@ impl ClusterState {
             let members = answers.into_iter().flat_map(|answer| &answer.members).filter(|member| member.role == role);
             members.filter_map(|member| Some((member.id.0, names.ordinal_of_pod(&member.name)?))).collect()
         };
+        let set = observation.stateful_set.as_ref();
         Self {
             replicas: observation.stateful_set.as_ref().map(|set| {
                 // The default of Kubernetes.
                 set.spec.replicas.map_or(1, |n| usize::try_from(n).unwrap_or(0))
             }),
-            claim_template: observation.stateful_set.as_ref().and_then(claim_template).and_then(|spec| {
-                Some(ClaimTemplate { size_bytes: requested(spec)?.value(), class: spec.storage_class_name.clone() })
+            claim_template: observation.stateful_set.as_ref().and_then(|set| {
+                let spec = claim_template(set)?;
+                Some(ClaimTemplate {
+                    size_bytes: requested(spec)?.value(),
+                    inherited: inherited_by_claims(set),
+                    class: spec.storage_class_name.clone(),
+                })
             }),
+            is_set_terminating: set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()),
+            restarted_at: set.and_then(|set| restarted_at(set.spec.template.metadata.as_ref()?)),
+            is_class_missing: observation.is_class_missing,
+            observed: status.observed.clone(),
             pods: pods.collect(),
+            moving_pods: BTreeSet::new(),
             claims: claims.collect(),
             bootstrap: observation.bootstrap_record.as_ref().map(BootstrapRecord::from_config_map),
             voters: members(Role::Voter),
@@ -181,6 +228,12 @@ impl ClusterState {
             name_conflict: observation.name_conflict.clone(),
             api_error: None,
             stuck_pod: None,
+            unready_pod: None,
+            lacked_redundancy: status.conditions.iter().any(|it| {
+                it.type_ == ConditionType::Degraded.as_str() && it.status == "True" && may_lack_redundancy(&it.reason)
+            }),
+            machines: observation.machines.clone(),
+            knows_leader: observation.answers.iter().any(|(_, answer)| answer.leader.is_some()),
             encryption: Encryption::default(),
             capacity: Capacity::default(),
             is_operator_outside: false,
@@ -211,13 +264,15 @@ impl ClusterState {
     }
 
     /// The number of voters whose pod has another disk: its node reports another id. If the node does not respond,
-    /// a learner with its name or a claim without the cluster's id is taken as evidence.
+    /// a learner with its name or a claim without the cluster's id is taken as evidence. A voter whose claim is
+    /// being deleted counts too, because an eviction would destroy its disk.
     fn lost_voters(&self) -> usize {
         let is_lost = |(id, ordinal): &(&u64, &usize)| {
             let node = self.pods.get(ordinal).and_then(|pod| pod.node.as_ref());
             let has_successor = || self.learners.iter().any(|(learner, pod)| pod == *ordinal && learner != *id);
             let has_new_claim = || self.claims.get(ordinal).is_some_and(|claim| claim.cluster.is_none());
-            node.map_or_else(|| has_successor() || has_new_claim(), |node| node.id != **id)
+            let is_claim_deleted = self.claims.get(ordinal).is_some_and(|claim| claim.terminating);
+            is_claim_deleted || node.map_or_else(|| has_successor() || has_new_claim(), |node| node.id != **id)
         };
         self.voters.iter().filter(is_lost).count()
     }
@@ -233,14 +288,18 @@ impl ClusterState {
 }
 
 impl PodState {
-    fn new(pod: &Pod, answer: Option<&ClusterAnswer>, membership: Option<&Membership>) -> Self {
+    fn new(pod: &Pod, answer: Option<&ClusterAnswer>, membership: Option<&Membership>, machines: &Machines) -> Self {
         let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
         Self {
             uid: pod.metadata.uid.clone().unwrap_or_default(),
             template: annotation(&pod.metadata, TEMPLATE_ANNOTATION).unwrap_or_default().to_owned(),
+            restarted_at: restarted_at(&pod.metadata),
+            is_unschedulable: conditions.iter().any(|it| it.type_ == "PodScheduled" && it.status == "False"),
             ready: conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True"),
             terminating: pod.metadata.deletion_timestamp.is_some(),
             node: answer.map(|answer| NodeState::new(answer, membership)),
+            machine: machine_of(pod).map(ToOwned::to_owned),
+            obstacle: Obstacle::of(pod, machines).filter(|_| answer.is_none()),
         }
     }
 }
@@ -265,6 +324,7 @@ impl ClaimState {
             uid: metadata.uid.clone().unwrap_or_default(),
             cluster: annotation(metadata, CLUSTER_ID_ANNOTATION).map(ToOwned::to_owned),
             is_blank: is_blank(claim),
+            class: claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()),
             is_protected_from_argo_cd: ARGO_CD_ANNOTATIONS
                 .iter()
                 .all(|(key, value)| annotation(metadata, key) == Some(*value)),
@@ -272,6 +332,10 @@ impl ClaimState {
             terminating: metadata.deletion_timestamp.is_some(),
         }
     }
+}
+
+fn restarted_at(metadata: &ObjectMeta) -> Option<String> {
+    annotation(metadata, RESTARTED_AT_ANNOTATION).map(ToOwned::to_owned)
 }
 
 /// The value of an annotation, unless it is empty.

@@ -16,7 +16,7 @@ use super::clocks;
 use super::conditions::{self, Progress};
 use super::observe::Observation;
 use super::operation::InFlight;
-use super::plan::Plan;
+use super::plan::{Plan, observed};
 use super::state::{ClusterState, LAG_MAX};
 use super::validate::{DesiredCluster, voters_of};
 use crate::version::numbers;
@@ -24,7 +24,8 @@ use crate::version::numbers;
 /// Maximum length in the schema, in characters, of the texts of an operation and of a next step.
 const TEXT_CHARS_MAX: usize = 256;
 
-/// How long an operation may take before its conditions say what to check. Pulling an image often takes this long.
+/// How long an operation may take before its conditions say what to check, and report the member that it has stopped.
+/// Pulling an image often takes this long.
 const ADVICE_AFTER: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Debug, PartialEq)]
@@ -52,7 +53,7 @@ pub fn status(
     });
     let progress = match elapsed {
         Some(elapsed) if elapsed > deadline => Progress::Stalled,
-        Some(elapsed) if elapsed > ADVICE_AFTER => Progress::Lasting,
+        Some(elapsed) if elapsed > ADVICE_AFTER + Duration::from_nanos(drains) => Progress::Lasting,
         _ => Progress::Begun,
     };
     let leader = observation.leader();
@@ -88,6 +89,7 @@ pub fn status(
         capacity: state.capacity.status.clone(),
         backup: before.backup.clone(),
         restore: before.restore.clone(),
+        observed: observed(desired, state),
         operation,
         next_steps: plan.next_steps.iter().map(|step| shortened(step)).collect(),
         conditions,
@@ -127,7 +129,7 @@ fn operation(
     let replicas = match in_flight {
         InFlight::ScaleUp => plan.pods.map(number),
         InFlight::ScaleDown(ordinal) => Some(number(ordinal)),
-        InFlight::Bootstrap | InFlight::ReplacePod(_) | InFlight::ReclaimClaim(_) => None,
+        InFlight::Bootstrap | InFlight::ReplacePod(_) | InFlight::ReclaimClaim(_) | InFlight::ReplaceMember(_) => None,
     };
     let current = before.operation.as_ref().filter(|before| before.kind == kind && before.pod == pod);
     let replicas = replicas.or_else(|| current.and_then(|current| current.replicas));

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt as _;
 use quorate_crds::{RateLimitClusterStatus, Reason};
 
+use super::machines::scheduling_failure;
 use super::observe::Observation;
 use super::records::Records;
 use super::state::ClusterState;
@@ -27,22 +28,25 @@ pub(super) struct StuckPods<'a> {
 }
 
 impl StuckPods<'_> {
-    /// The first pod that is stuck for a known reason, and that reason.
-    pub async fn explain(self, state: &ClusterState, before: &RateLimitClusterStatus) -> Option<String> {
+    /// Sets `stuck_pod` and `unready_pod`.
+    pub async fn explain(self, state: &mut ClusterState, before: &RateLimitClusterStatus) {
         // A restarted operator must not withdraw what was reported.
-        let is_reported = before.conditions.iter().any(|it| it.reason == Reason::PodCannotStart.as_str());
+        let reasons = [Reason::PodCannotStart, Reason::PodNotReady].map(Reason::as_str);
+        let is_reported = before.conditions.iter().any(|it| reasons.contains(&it.reason.as_str()));
         let patience = if is_reported { Duration::ZERO } else { PATIENCE };
         let silent =
             self.records.with(&self.desired.key(), |record| record.silent_pods.update(state, patience, Instant::now()));
+        state.unready_pod = silent.iter().copied().find(|ordinal| state.pods.get(ordinal).is_none_or(|pod| !pod.ready));
         for ordinal in silent {
-            if let Some(cause) = self.cause(ordinal).await {
-                return Some(cause);
+            if state.stuck_pod.is_none()
+                && state.pods.get(&ordinal).is_none_or(|pod| pod.node.is_none() && pod.obstacle.is_none())
+            {
+                state.stuck_pod = self.cause(ordinal, state).await;
             }
         }
-        None
     }
 
-    async fn cause(self, ordinal: usize) -> Option<String> {
+    async fn cause(self, ordinal: usize, state: &ClusterState) -> Option<String> {
         let (name, claim) = (self.desired.names.pod(ordinal), self.desired.names.claim(ordinal));
         let Some(pod) = self.observation.pods.iter().find(|pod| pod.name_any() == name) else {
             let set = self.observation.stateful_set.as_ref()?;
@@ -65,6 +69,15 @@ impl StuckPods<'_> {
             // The pod has a node by now, so the scheduler's warnings are outdated.
             None => self.warning(pod).await.filter(|warning| warning.reason != "FailedScheduling")?.to_string(),
         };
+        // Some versions of the scheduler examine only the machine of a local volume, and do not mention the volume.
+        if scheduling_failure(pod).is_some() && unbound.is_none() && state.membership.is_some() {
+            return Some(format!(
+                "pod {name} cannot start: {}. If its volume ties it to a node that it cannot use, run \
+                 `kubectl quorate replace {} {name}`",
+                why.trim_end_matches('.'),
+                self.desired.names.cluster()
+            ));
+        }
         Some(format!("pod {name} cannot start: {why}"))
     }
 
@@ -78,8 +91,7 @@ impl StuckPods<'_> {
 /// Unlike an Event, the status is never outdated, and needs no request.
 fn cause_in_status(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
-    let unscheduled = status.conditions.iter().flatten().find(|it| it.type_ == "PodScheduled" && it.status == "False");
-    if let Some(condition) = unscheduled {
+    if let Some(condition) = scheduling_failure(pod) {
         return Some(reason_and_message(condition.reason.as_deref(), condition.message.as_deref()));
     }
     status.init_container_statuses.iter().chain(&status.container_statuses).flatten().find_map(container_failure)

@@ -5,6 +5,9 @@ use serde_json::{Value, json};
 
 use super::{FakeKubernetes, Inner, failure, merge};
 
+/// The collections whose objects have no namespace.
+const CLUSTER_WIDE: [&str; 2] = ["/api/v1/nodes", "/apis/storage.k8s.io/v1/storageclasses"];
+
 impl FakeKubernetes {
     /// Returns `None` for a watch, which is answered after the next change.
     pub(super) fn answer(&self, method: &Method, path: &str, query: &str, body: &Value) -> (u16, Option<Value>) {
@@ -24,7 +27,7 @@ impl FakeKubernetes {
             return (200, None);
         }
         let (status, answer) = match *method {
-            Method::GET => inner.read(path),
+            Method::GET => inner.read(path, query),
             Method::POST => inner.create(path, body),
             Method::PUT => inner.replace(path, body),
             Method::PATCH => inner.apply(path, body),
@@ -111,7 +114,7 @@ impl Inner {
         object
     }
 
-    fn read(&self, path: &str) -> (u16, Value) {
+    fn read(&self, path: &str, query: &str) -> (u16, Value) {
         if path == "/apis/quorate.dev/v1alpha1" {
             let resource = |name| {
                 let verbs = if self.terminating.contains(&name) { &["list"][..] } else { &["list", "create"] };
@@ -122,7 +125,10 @@ impl Inner {
         }
         if split(path).is_none() {
             let version = self.version.to_string();
-            return (200, json!({"metadata": {"resourceVersion": version}, "items": self.list(path)}));
+            let name = query.split('&').find_map(|pair| pair.strip_prefix("fieldSelector=metadata.name%3D"));
+            let mut items = self.list(path);
+            items.retain(|item| name.is_none_or(|name| item["metadata"]["name"] == name));
+            return (200, json!({"metadata": {"resourceVersion": version}, "items": items}));
         }
         let found = self.objects.get(path).map(|object| (200, self.defaulted(path, object.clone())));
         found.unwrap_or_else(|| (404, failure(404, "NotFound")))
@@ -201,6 +207,9 @@ impl Inner {
 /// The collections of an object in its namespace and in all namespaces: `…/namespaces/shop/pods/edge-0`. `None` if the
 /// path is a collection.
 fn split(path: &str) -> Option<(String, String)> {
+    if let Some((collection, _)) = path.rsplit_once('/').filter(|(collection, _)| CLUSTER_WIDE.contains(collection)) {
+        return Some((collection.to_owned(), collection.to_owned()));
+    }
     let (above, below) = path.split_once("/namespaces/")?;
     let mut words = below.split('/');
     let (namespace, plural, _) = (words.next()?, words.next()?, words.next()?);

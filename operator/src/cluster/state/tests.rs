@@ -66,11 +66,31 @@ fn objects_and_responses_are_combined_to_one_state() {
     assert_eq!(
         state.pods,
         BTreeMap::from([
-            (0, PodState { uid: text("p0"), template: text("t1"), ready: true, terminating: false, node: Some(node) }),
-            (1, PodState { uid: text("p1"), template: text(""), ready: false, terminating: true, node: None }),
+            (
+                0,
+                PodState {
+                    uid: text("p0"),
+                    template: text("t1"),
+                    ready: true,
+                    terminating: false,
+                    node: Some(node),
+                    ..PodState::default()
+                }
+            ),
+            (
+                1,
+                PodState {
+                    uid: text("p1"),
+                    template: text(""),
+                    ready: false,
+                    terminating: true,
+                    ..PodState::default()
+                }
+            ),
         ])
     );
     let claim = ClaimState {
+        class: None,
         uid: text("c0"),
         cluster: Some(text("c1")),
         is_blank: false,

@@ -15,6 +15,8 @@ use crate::cluster::plan::plan;
 use crate::cluster::requeue::{WAITING, until_stalled};
 use crate::cluster::validate::validate;
 
+mod redundancy;
+
 /// An observed cluster of three nodes, which tests then modify.
 struct ObservedCluster {
     desired: DesiredCluster,

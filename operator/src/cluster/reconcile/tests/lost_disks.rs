@@ -95,3 +95,13 @@ async fn all_claims_lost_spec_restore_restores_the_existing_resource() {
     assert_eq!(scene.status()["restore"], json!({"from": "s3://backups/edge/", "completed": true}));
     assert_eq!((scene.condition("Ready").as_str(), &scene.status()["clusterId"]), ("Ready=True Serving", &json!("c2")));
 }
+
+#[tokio::test]
+async fn deleted_claim_causes_a_warning_and_sets_the_metric_of_its_alert() {
+    let scene = Scene::running().await;
+    assert!(scene.has_series("claim_deleted", 0));
+    scene.kubernetes.change(&claim(1), &json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}));
+    scene.reconcile().await.unwrap();
+    assert_eq!(scene.warnings("ClaimDeleted"), 1);
+    assert!(scene.has_series("claim_deleted", 1));
+}

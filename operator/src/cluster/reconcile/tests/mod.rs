@@ -18,8 +18,10 @@ mod backups;
 mod bootstrap;
 mod capacity;
 mod certificates;
+mod inherited;
 mod keys;
 mod lost_disks;
+mod machines;
 mod newer_crds;
 mod operator_0_1;
 mod ownership;
@@ -149,6 +151,11 @@ impl Scene {
 
     fn status(&self) -> Value {
         self.kubernetes.get(CLUSTER).unwrap()["status"].clone()
+    }
+
+    fn has_series(&self, name: &str, value: i64) -> bool {
+        let text = String::from_utf8(self.reconciler.context.metrics.text().unwrap()).unwrap();
+        text.contains(&format!("quorate_operator_{name}{{cluster=\"shop/edge\"}} {value}\n"))
     }
 
     fn events(&self) -> Vec<Value> {

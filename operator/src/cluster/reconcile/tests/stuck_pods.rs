@@ -128,3 +128,18 @@ async fn lost_quorum_keeps_its_reason_and_names_the_cause() {
     assert!(degraded.starts_with("Degraded=True QuorumLost"), "{degraded}");
     assert!(degraded.contains("edge-2; pod edge-1 is not created: FailedCreate: exceeded quota"), "{degraded}");
 }
+
+#[tokio::test]
+async fn member_whose_pod_stays_unready_is_reported() {
+    let scene = Scene::running().await;
+    scene.kubernetes.change(&pod(1), &json!({"status": {"conditions": []}}));
+    assert!(scene.degraded_later().await.starts_with("Degraded=True PodNotReady edge: pod edge-1"));
+}
+
+#[tokio::test]
+async fn unschedulable_member_with_a_bound_claim_names_the_replacement() {
+    let scene = Scene::running().await;
+    scene
+        .pod_is_pending(2, &json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": "no node"}]}));
+    assert!(scene.degraded_later().await.contains("`kubectl quorate replace edge edge-2`"));
+}

@@ -1,0 +1,87 @@
+//! The condition `Degraded`, which reports the gravest problem of a cluster.
+
+use quorate_crds::ConditionStatus::{False, True};
+use quorate_crds::ConditionType::Degraded;
+use quorate_crds::Reason;
+use quorate_crds::conditions::Finding;
+
+use super::{Evaluation, Problem, Progress, Quorum, message};
+
+/// Whether a member may be missing while `Degraded` is `True` with this reason. The other reasons have a lower rank than
+/// a missing member.
+pub fn may_lack_redundancy(reason: &str) -> bool {
+    use Reason::{MajorityInOneZone, MajorityOnOneNode, MemoryTooSmall, VolumeNotExpandable, VolumeTooSmall};
+    let lower = [MajorityOnOneNode, MajorityInOneZone, MemoryTooSmall, VolumeNotExpandable, VolumeTooSmall];
+    !lower.map(Reason::as_str).contains(&reason)
+}
+
+impl Evaluation<'_> {
+    pub(super) fn degraded(&self) -> Finding {
+        // An alert depends on this reason, so nothing may hide it.
+        if let Some(problem) = self.deleted_claims().or_else(|| self.blocked_operator()) {
+            return self.report(Degraded, True, &problem);
+        }
+        if let Some(problem) = self.stalled_operation().or_else(|| self.pod_that_cannot_run()) {
+            return self.report(Degraded, True, &problem);
+        }
+        if let Some(finding) = self.quorum_problem(Degraded, True) {
+            return finding;
+        }
+        if self.quorum == Quorum::NotBootstrapped {
+            let reason = if self.plan.reason == Reason::Restoring { Reason::Restoring } else { Reason::Founding };
+            let message = message(&self.desired.names.cluster(), reason, "there are no problems so far", false);
+            return Finding { condition: Degraded, status: False, reason, message };
+        }
+        let capacity = self.state.capacity.problem.as_ref().map(|(reason, what)| self.problem(*reason, what.clone()));
+        // A bad spread can last for long, and must not hide the other problem meanwhile.
+        let crowded = self.crowded_voters().map(|crowded| match &capacity {
+            Some(other) => Problem { what: format!("{}; also, {}", crowded.what, other.what), ..crowded },
+            None => crowded,
+        });
+        match self.missing_redundancy().or(crowded).or(capacity) {
+            Some(problem) => self.report(Degraded, True, &problem),
+            None => self.healthy(),
+        }
+    }
+
+    fn blocked_operator(&self) -> Option<Problem> {
+        use Reason::{ForeignClaims, FounderLost, NotOurs, RestoreFailed, StorageClassMissing};
+        let reason = self.plan.reason;
+        if matches!(reason, ForeignClaims | FounderLost | NotOurs | RestoreFailed | StorageClassMissing) {
+            return Some(self.problem(reason, self.with_obstacle(self.waits_for())));
+        }
+        Some(self.problem(Reason::Refused, self.with_obstacle(self.api_error()?.to_owned())))
+    }
+
+    /// If a member causes the delay, its remedy is the one that ends it.
+    fn stalled_operation(&self) -> Option<Problem> {
+        if self.progress != Progress::Stalled || matches!(self.quorum, Quorum::Lost | Quorum::NoLeader) {
+            return None;
+        }
+        let mut stalled = self.problem(Reason::RolloutStalled, self.with_cause(self.waits_for()));
+        let member = || self.unhealthy_member().filter(|_| self.state.stuck_pod.is_none());
+        if let Some(cause) = self.obstacle().or_else(member) {
+            stalled.remedy = format!("{} {}", cause.remedy, stalled.remedy);
+        }
+        Some(stalled)
+    }
+
+    /// A lost quorum is graver, unless a restore already repairs it and waits for the pod.
+    fn pod_that_cannot_run(&self) -> Option<Problem> {
+        if self.quorum == Quorum::Lost && self.plan.reason != Reason::Restoring {
+            return None;
+        }
+        self.obstacle().or_else(|| Some(self.problem(Reason::PodCannotStart, self.state.stuck_pod.clone()?)))
+    }
+
+    fn healthy(&self) -> Finding {
+        let mut finding = match self.unavoidable_majority() {
+            Some(problem) => self.report(Degraded, False, &problem),
+            None => self.finding(Degraded, False, Reason::AsWanted, &self.healthy_voters_text()),
+        };
+        if let Some(note) = &self.state.capacity.note {
+            finding.message = format!("{}. {note}", finding.message.trim_end_matches('.'));
+        }
+        finding
+    }
+}
