@@ -134,9 +134,10 @@ impl<'a> ClusterPlanner<'a> {
             .or_else(|| self.roll_out())
             .or_else(|| self.report_held_class())
             .unwrap_or_else(|| self.steady());
-        // An operation may be waiting for a pod that got a new claim.
-        if plan.pods.is_some() && plan.step.is_none() {
-            plan.step = self.accept_new_claim();
+        // An operation may be waiting for a pod that got a new claim. Before a member leaves, the claims of the others are
+        // annotated, because one of them may soon have the only copy.
+        if plan.pods.is_some() && matches!(plan.step, None | Some(Step::Decommission { .. })) {
+            plan.step = self.accept_new_claim().or(plan.step);
         }
         plan
     }
@@ -279,7 +280,9 @@ impl<'a> ClusterPlanner<'a> {
         if voters == 1 && voters_of(self.desired.replicas) == 1 {
             return true;
         }
-        let lost: BTreeSet<u64> = self.voters_of_pod(ordinal).collect();
+        // The member of a pod that drains is healthy only for a few more seconds.
+        let stopping = self.state.pods.iter().filter(|(_, pod)| pod.terminating).map(|(other, _)| *other);
+        let lost: BTreeSet<u64> = stopping.chain([ordinal]).flat_map(|pod| self.voters_of_pod(pod)).collect();
         let left = membership.voters().filter(|member| member.healthy() && !lost.contains(&member.id)).count();
         left > voters / 2
     }

@@ -86,6 +86,11 @@ impl ClusterPlanner<'_> {
         self.state.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
     }
 
+    /// Whether the claim has never had a volume, so that nothing is lost with it.
+    pub(super) fn has_blank_claim(&self, ordinal: usize) -> bool {
+        self.state.claims.get(&ordinal).is_some_and(|claim| claim.is_blank && claim.cluster.is_none())
+    }
+
     /// Waits until this pod has a volume that lasts.
     pub(super) fn wait_for_lasting_claim(&self, ordinal: usize) -> Plan {
         let claim = self.desired.names.claim(ordinal);
@@ -138,7 +143,7 @@ impl ClusterPlanner<'_> {
     pub(super) fn hold_replacement(&self, ordinal: usize) -> Option<Plan> {
         let plan = Plan::new(None, self.pods(), Reason::ReplacingMember);
         if self.state.membership.is_none() {
-            return Some(self.wait_for_leader(plan, Reason::NoLeader));
+            return (!self.has_blank_claim(ordinal)).then(|| self.wait_for_leader(plan, Reason::NoLeader));
         }
         let unhealthy = (0..self.pods()).find(|other| *other != ordinal && !self.is_healthy(*other));
         if !self.can_spare(ordinal) {

@@ -15,6 +15,10 @@ impl ClusterPlanner<'_> {
     pub(super) fn roll_out(&self) -> Option<Plan> {
         let order = self.rollout_order();
         let first = *order.first()?;
+        // Somebody else has deleted it, and an operation would excuse its member.
+        if self.state.pods.get(&first)?.terminating {
+            return Some(self.wait_for_pod(Plan::new(None, self.pods(), Reason::RollingOut), first));
+        }
         if self.is_automatic() {
             return self.replace_pod(first);
         }
@@ -51,7 +55,8 @@ impl ClusterPlanner<'_> {
 
     /// The plan while any pod's data is at risk, or this restart might leave the cluster without a voter for good.
     pub(super) fn hold_restart(&self, ordinal: usize) -> Option<Plan> {
-        if let Some(deleted) = (0..self.pods()).find(|pod| self.is_claim_deleted(*pod)) {
+        let deleted = (0..self.pods()).filter(|pod| self.is_claim_deleted(*pod));
+        if let Some(deleted) = deleted.min_by_key(|pod| self.is_healthy(*pod)) {
             return Some(self.wait_for_lasting_claim(deleted));
         }
         let is_only_voter = self.state.voters.values().eq([&ordinal]) && voters_of(self.desired.replicas) == 1;
@@ -83,6 +88,10 @@ impl ClusterPlanner<'_> {
         }
         if let Some(held) = self.hold_restart(ordinal) {
             return Some(held);
+        }
+        // The budget is already that of the smaller cluster, and may allow no eviction until it has shrunk.
+        if self.pods() > self.desired_pods() {
+            return None;
         }
         // It has become the leader since it was chosen.
         if self.leads(ordinal) && self.rollout_order().first() != Some(&ordinal) {

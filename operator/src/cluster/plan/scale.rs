@@ -49,7 +49,12 @@ impl ClusterPlanner<'_> {
         }
         let plan = Plan::new(Some(InFlight::ScaleDown(pod)), now, Reason::ScalingDown);
         let Some(membership) = &self.state.membership else {
-            return Some(plan.waiting(Reason::NoLeader, "a leader"));
+            // A pod that never gets a volume would keep the operator from finding that all disks are empty.
+            let is_unused = self.has_blank_claim(pod) && !self.state.voters.values().any(|voter| *voter == pod);
+            if is_unused && pod < now && pod >= self.desired_pods() {
+                return Some(Plan { pods: Some(pod), ..plan });
+            }
+            return Some(self.wait_for_leader(plan, Reason::NoLeader));
         };
         let name = self.desired.names.pod(pod);
         if pod == now {

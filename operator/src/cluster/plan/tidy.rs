@@ -67,7 +67,7 @@ impl ClusterPlanner<'_> {
         let membership = self.state.membership.as_ref()?;
         self.state.claims.keys().filter(|ordinal| self.is_new_claim(**ordinal, cluster)).find_map(|&ordinal| {
             let successor = membership.member(self.state.pods.get(&ordinal)?.node.as_ref()?.id)?;
-            let old = self.predecessor(ordinal).filter(|old| !old.reachable && successor.healthy())?;
+            let old = self.predecessor(ordinal).filter(|old| !old.reachable && !old.leaving && successor.healthy())?;
             Some(old.id)
         })
     }
@@ -112,7 +112,9 @@ impl ClusterPlanner<'_> {
     /// got a volume, or contains data of this cluster that `storage.retention` allows to delete.
     fn may_reclaim(&self, claim: usize) -> bool {
         let name = self.desired.names.pod(claim);
-        let may_delete_data = self.desired.spec.storage.retention.on_scale_down == RetentionPolicy::Delete;
+        // While another claim is being deleted, this one may have the last copy that outlives the pods.
+        let may_delete_data = self.desired.spec.storage.retention.on_scale_down == RetentionPolicy::Delete
+            && !(0..self.pods()).any(|pod| self.is_claim_deleted(pod));
         let is_disposable = |state: &ClaimState| match state.cluster.as_deref() {
             None => state.is_blank,
             cluster => may_delete_data && cluster == self.state.cluster_id(),

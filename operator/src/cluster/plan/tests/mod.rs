@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::*;
 use crate::cluster::bootstrap_record::BootstrapRecord;
-use crate::cluster::state::{ClaimState, NodeState, PodState};
+use crate::cluster::state::{ClaimState, Membership, NodeState, PodState};
 use crate::cluster::validate::{validate, voters_of};
 
 mod bootstrap;
