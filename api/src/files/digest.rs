@@ -1,17 +1,22 @@
 //! Notices that policy files have changed, without parsing them.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::listing::{Listing, has_extension};
 use super::{mentions_a_kind, read_file};
 use crate::text::decode_lossy;
 
+/// `None` if `path` is a folder that cannot be read.
+pub(super) fn policy_files(path: &Path) -> Option<Vec<PathBuf>> {
+    if path.is_dir() { Listing::of(path, false).ok().map(|it| it.read) } else { Some(vec![path.to_owned()]) }
+}
+
 /// A hash of the names and bytes of the policy files at `path`, without subfolders. Compare it only within one process.
 pub fn content_digest(path: &Path) -> u64 {
     let mut hasher = DefaultHasher::new();
     let is_folder = path.is_dir();
-    let files = if is_folder { Listing::of(path, false).ok().map(|it| it.read) } else { Some(vec![path.to_owned()]) };
+    let files = policy_files(path);
     files.is_some().hash(&mut hasher);
     for file in files.iter().flatten() {
         // Reading a pipe would take its content away.

@@ -27,12 +27,14 @@ use crate::warnings::{override_warnings, warnings};
 mod binding_files;
 mod cross_checks;
 mod digest;
+mod endings;
 mod listing;
 mod places;
 mod writes;
 
 pub use binding_files::{misfits, new_misfits};
 pub use digest::content_digest;
+pub use endings::Endings;
 pub use listing::IN_SUBFOLDER;
 pub use writes::{binding_write_warnings, write_warnings};
 

@@ -73,6 +73,34 @@ async fn edit_loads_by_itself_and_a_deletion_needs_sighup_at_one_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn file_without_its_last_line_needs_sighup_also_after_an_earlier_refusal() {
+    let cluster = start(ClusterBuilder::new(1).set("POLICIES_WATCH", "true"), &[daily("a", 1)]).await;
+    let node = cluster.node(0);
+    let write = |quota: u64, end: &str| {
+        let head = "apiVersion: quorate.dev/v1alpha1\nkind: QuotaPolicy\nmetadata: {name: b}\nspec:\n  limits:";
+        let limit = format!("  - name: only\n    algorithm: TokenBucket\n    limit: {quota}\n    window: 1h");
+        fs::write(cluster.dir().join("policies/b.yaml"), format!("{head}\n{limit}\n{end}")).unwrap();
+    };
+    write(100, "    burst: 1\n");
+    expect_limit(node, "b", Some(100)).await;
+    for (refusals, quota) in [(1, 200), (2, 300)] {
+        write(quota, "");
+        eventually(TIMEOUT, "the reload is refused", async || {
+            let log = node.log();
+            let words = "would delete the end of QuotaPolicy default/b (.spec.limits[0].burst)";
+            if log.matches(words).count() == refusals { Ok(()) } else { Err(log) }
+        })
+        .await;
+        expect_failed(node, true).await;
+    }
+    expect_limit(node, "b", Some(100)).await;
+    node.signal(Signal::HUP);
+    expect_limit(node, "b", Some(300)).await;
+    write(400, "");
+    expect_limit(node, "b", Some(400)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sighup_without_files_does_not_permit_a_later_half_saved_file() {
     let object = |kind: &str, spec: Value| json!({"apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": {"name": "x"}, "spec": spec});
     let ban = json!({

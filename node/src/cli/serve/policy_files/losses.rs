@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use quorate_api::PolicyFiles;
 use quorate_api::http::policy_ref;
-use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_limits::binding::Binding;
 use quorate_limits::{Algorithm, Limit, OverrideFilter, Owner, Policy, QuotaOverride, Rules};
 
@@ -43,9 +42,6 @@ fn of_policy(before: &Policy, after: Option<&Policy>) -> Option<String> {
     if before.options.accounts.is_some() && after.options.accounts.is_none() {
         return Some(format!("the accounts of {name}"));
     }
-    if let Some(field) = missing_field(before, after) {
-        return Some(format!("the field {field} of {name}"));
-    }
     let is_shorter = after.overrides.len() < before.overrides.len();
     let at = before.overrides.iter().position(|old| {
         let mut lowered = old.limits.iter().filter(|it| is_stricter(it, before) && is_stricter(it, after));
@@ -56,23 +52,6 @@ fn of_policy(before: &Policy, after: Option<&Policy>) -> Option<String> {
         lowered.any(|it| successors.clone().all(|new| namesake(it, &new.limits) == namesake(it, &after.limits)))
     })?;
     Some(format!("the lower limit in overrides[{at}] of {name}"))
-}
-
-/// Without its domain or its keys, a policy stops matching its requests, or counts them afresh.
-fn missing_field(before: &Policy, after: &Policy) -> Option<&'static str> {
-    let loses_block =
-        |old: &Limit| old.block_ns > 0 && namesake(old, &after.limits).is_some_and(|new| new.block_ns == 0);
-    let has_fewer_keys =
-        after.count_by == ["client_id"] || (!after.count_by.is_empty() && before.count_by.starts_with(&after.count_by));
-    if before.domain != after.domain && after.domain == DEFAULT_DOMAIN {
-        Some("domain")
-    } else if before.count_by != after.count_by && has_fewer_keys {
-        Some("countBy")
-    } else if after.options.addresses.len() < before.options.addresses.len() {
-        Some("addresses")
-    } else {
-        before.limits.iter().any(loses_block).then_some("blockFor")
-    }
 }
 
 /// Losing an exemption or a higher limit admits nothing more.
@@ -139,24 +118,6 @@ mod tests {
         let monthly = "limits: [{name: a, algorithm: CalendarWindow, limit: 1, period: Month}]";
         let with_accounts = policy(&format!("{monthly}, accounts: {{}}"));
         assert_eq!(of_policy(&with_accounts, Some(&policy(monthly))).unwrap(), "the accounts of default/x");
-    }
-
-    #[test]
-    fn missing_domain_keys_or_lockout_are_lost_and_added_ones_are_not() {
-        let plain = format!("limits: [{A}]");
-        for (field, whole, cut) in [
-            ("domain", format!("{plain}, domain: login"), plain.clone()),
-            ("countBy", format!("{plain}, countBy: []"), plain.clone()),
-            ("countBy", format!("{plain}, countBy: [user, ip]"), format!("{plain}, countBy: [user]")),
-            ("addresses", format!("{plain}, addresses: [{{key: client_id}}]"), plain.clone()),
-            ("blockFor", plain.replace("1m", "1m, blockFor: 5m"), plain.clone()),
-        ] {
-            assert_eq!(
-                of_policy(&policy(&whole), Some(&policy(&cut))),
-                Some(format!("the field {field} of default/x"))
-            );
-            assert_eq!(of_policy(&policy(&cut), Some(&policy(&whole))), None);
-        }
     }
 
     #[test]

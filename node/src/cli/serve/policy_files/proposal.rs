@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quorate_api::account_warnings::unfit_overrides::unfit_override_warnings;
 use quorate_api::account_warnings::write_edit_warnings;
-use quorate_api::files::content_digest;
+use quorate_api::files::{Endings, content_digest};
 use quorate_api::http::Warning;
 use quorate_api::{PolicyFiles, ReadError, read_policies};
 use quorate_limits::Owner;
@@ -38,6 +39,8 @@ pub(super) struct Proposal {
     pub cause: Cause,
     /// The digest of watched files. `cause` holds only for this content, so any other is left to the watch.
     pub content: Option<u64>,
+    /// Of the watched files that were last in force.
+    pub loaded: Arc<Mutex<Endings>>,
     pub status: PolicyReload,
 }
 
@@ -62,18 +65,19 @@ impl Proposal {
         RunningProposal(tokio::spawn(async move {
             let refused = self.until_decided().await;
             self.node.limiter().await_policies(false);
-            if let Some(mut wanted) = refused {
+            if let Some((mut wanted, endings)) = refused {
                 // Another node with the same files may still get them accepted, as after a SIGHUP.
                 while !wanted.has_come_into_force(&self.node) {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
+                *self.loaded.lock() = endings;
                 self.status.set_failed(false);
             }
         }))
     }
 
     /// Waits until there is a file, and ends if the files are invalid. Returns valid files that were refused.
-    async fn until_decided(&self) -> Option<Wanted> {
+    async fn until_decided(&self) -> Option<(Wanted, Endings)> {
         // Until it has caught up, the node's own rules may be older than those in force.
         while let Err(reason) = self.node.check_member() {
             if matches!(reason, NotReady::Draining | NotReady::Leaving) {
@@ -84,13 +88,16 @@ impl Proposal {
         let mut logged = Vec::new();
         loop {
             match long_work(|| self.read()) {
-                Ok(Some(files)) => {
+                Ok(Some((files, endings))) => {
                     let wanted = long_work(|| Wanted::of(&files));
-                    let attempt = self.attempt(files, &mut logged).await;
+                    let attempt = self.attempt(files, &endings, &mut logged).await;
                     self.status.set_failed(attempt != Attempt::InForce);
                     match attempt {
-                        Attempt::InForce => return None,
-                        Attempt::Refused => return Some(wanted),
+                        Attempt::InForce => {
+                            *self.loaded.lock() = endings;
+                            return None;
+                        }
+                        Attempt::Refused => return Some((wanted, endings)),
                         Attempt::Unavailable => {}
                     }
                 }
@@ -111,18 +118,20 @@ impl Proposal {
 
     /// Each attempt reads again: another node may have proposed newer files since, and this must not undo that. `None`
     /// while watched files differ from `content`.
-    fn read(&self) -> Result<Option<PolicyFiles>, ReadError> {
+    fn read(&self) -> Result<Option<(PolicyFiles, Endings)>, ReadError> {
         let has_changed = || self.content.is_some_and(|content| content != content_digest(&self.path));
         if has_changed() {
             return Ok(None);
         }
         let read = read_policies(&[&self.path], false);
-        if has_changed() { Ok(None) } else { read.map(Some) }
+        let endings = self.content.map(|_| Endings::read(&self.path, &self.loaded.lock())).unwrap_or_default();
+        if has_changed() { Ok(None) } else { read.map(|files| Some((files, endings))) }
     }
 
-    async fn attempt(&self, files: PolicyFiles, logged: &mut Vec<Warning>) -> Attempt {
+    async fn attempt(&self, files: PolicyFiles, endings: &Endings, logged: &mut Vec<Warning>) -> Attempt {
         if self.cause == Cause::Watch {
-            let lost = long_work(|| losses(&files, &self.node.rules()));
+            let mut lost = long_work(|| losses(&files, &self.node.rules()));
+            lost.extend_from_slice(&endings.lost);
             if !lost.is_empty() {
                 tracing::error!(
                     "the changed policy files were not loaded, because that would delete {}. A file may be half saved; \

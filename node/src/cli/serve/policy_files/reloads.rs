@@ -29,9 +29,11 @@ pub(in crate::cli::serve) struct Reloads<'a> {
 impl Reloads<'_> {
     /// Reads on one other thread, so that files that hang cannot keep the node from stopping.
     pub async fn run(&self) -> Infallible {
+        let loaded = Arc::default();
         let propose = |cause, content| {
             let node = Arc::clone(self.node);
-            Proposal { node, path: self.path.to_owned(), cause, content, status: self.status.clone() }.start()
+            let loaded = Arc::clone(&loaded);
+            Proposal { node, path: self.path.to_owned(), cause, content, loaded, status: self.status.clone() }.start()
         };
         let first = self.content().await;
         let mut watch = Watch::of_loaded(first);
