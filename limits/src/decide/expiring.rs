@@ -10,7 +10,7 @@ use crate::policy::{Algorithm, Enforcement};
 impl DecisionContext<'_> {
     /// Corrects the retry times of a denial that last beyond the expiry of an override. From then on, all limits of the override
     /// beneath it or of the policy must admit the request. Slots are left out: a finite time would let the request queue.
-    pub(super) fn retry_after_expiry(&self, charges: &[Charge], limits: &mut [LimitState]) {
+    pub fn retry_after_expiry(&self, charges: &[Charge], limits: &mut [LimitState]) {
         if !self.has_expiring_override(charges) {
             return;
         }

@@ -1,6 +1,7 @@
 //! Starts the [blocks] of a decision.
 
 use super::Ledger;
+use crate::decide::DecisionContext;
 use crate::log::command::Charge;
 use crate::log::outcome::Decision;
 use crate::tables::blocks;
@@ -23,6 +24,12 @@ impl Ledger<'_> {
             if let Some(block) = started.get(id) {
                 *state = blocks::blocked(*state, block.duration_ns, blocks::denies(charge));
             }
+        }
+        // A block may outlast an override, and other limits apply by then.
+        if !decision.admitted {
+            let forgoes_overdraft = is_partial && charges.iter().any(|charge| charge.hits > 0);
+            let context = DecisionContext { forgoes_overdraft, ..self.state.decision_context(self.state.now) };
+            context.retry_after_expiry(charges, &mut decision.limits);
         }
     }
 }

@@ -86,6 +86,22 @@ fn retry_waits_for_every_limit_that_denies_after_the_expiry() {
     assert_eq!(retry_ns(&mut world, 1), 24 * HOUR);
 }
 
+#[test]
+fn denial_that_starts_a_block_has_the_same_retry_time_as_the_next_one() {
+    let exempt = Override { matches: vec![pro()], limits: vec![], priority: 0 };
+    for (overrides, expected) in [(vec![], 24 * HOUR), (vec![exempt], 3 * SECOND)] {
+        let blocking = crate::Limit { block_ns: HOUR, ..limit("minute", Algorithm::FixedWindow, 99, SECOND) };
+        let limits = vec![blocking, limit("day", Algorithm::FixedWindow, 9, 24 * HOUR)];
+        let mut world = world(Algorithm::FixedWindow, vec![], LATEST);
+        world.put(Policy { limits, overrides, ..policy("p") });
+        let mut over = briefly(20);
+        over.limits.push(crate::LimitValues { name: "day".to_owned(), limit: Some(99), ..over.limits[0].clone() });
+        world.put_overrides(vec![over]);
+        assert!(world.admits(&as_pro(20)));
+        assert_eq!([1, 1].map(|hits| retry_ns(&mut world, hits)), [expected; 2]);
+    }
+}
+
 /// Members of release 0.3.0 could not read such a command.
 #[test]
 fn override_beneath_is_not_sent_before_its_feature_level() {
