@@ -30,6 +30,14 @@ impl Scene {
         writes.filter(|write| write.contains("/persistentvolumeclaims/") || write.contains(" node ")).collect()
     }
 
+    /// As a `LimitRange` does.
+    fn limit_pods_to(&self, memory: &str) {
+        let container = json!({"name": crate::names::CONTAINER, "resources": {"limits": {"memory": memory}}});
+        for ordinal in 0..3 {
+            self.kubernetes.change(&pod(ordinal), &json!({"spec": {"containers": [container]}}));
+        }
+    }
+
     /// The nodes run version 0.3, and answer the next read of their settings with this bound.
     fn has_bound(&self, bound: u32) {
         for ordinal in 0..3 {
@@ -62,7 +70,7 @@ async fn larger_size_is_requested_once_and_leaves_the_template_unchanged() {
     scene.bind(1, "2Gi");
     assert_eq!(scene.resize(json!({})).await, [""; 0]);
     assert_eq!(scene.condition("Progressing"), "Progressing=False Steady");
-    assert_eq!(scene.status()["capacity"], json!({"storage": "2048Mi"}));
+    assert_eq!(scene.status()["capacity"]["storage"], "2048Mi");
 }
 
 #[tokio::test]
@@ -170,8 +178,8 @@ async fn bound_is_sent_only_if_it_differs() {
     let scene = Scene::with_volumes().await;
     scene.has_bound(4_000_000);
     assert_eq!(scene.resize(json!({})).await, [""; 0], "an absent field keeps the bound");
-    let capacity =
-        json!({"countersMax": 4_000_000, "memoryNeeded": "981Mi", "storageNeeded": "554Mi", "storage": "1Gi"});
+    let capacity = json!({"countersMax": 4_000_000, "defaultCountersMax": 4_000_000, "memoryNeeded": "981Mi",
+            "storageNeeded": "554Mi", "storage": "1Gi"});
     assert_eq!(scene.status()["capacity"], capacity);
 
     scene.has_bound(4_000_000);
@@ -225,4 +233,49 @@ async fn nodes_from_0_5_on_need_less_memory() {
         scene.resize(json!({"paused": true, "version": version})).await;
         assert_eq!(scene.status()["capacity"]["memoryNeeded"], needed, "{version}");
     }
+}
+
+#[tokio::test]
+async fn default_bound_follows_the_memory_limit_of_the_pods() {
+    let scene = Scene::with_volumes().await;
+    scene.has_bound(4_000_000);
+    scene.resize(json!({})).await;
+    for (memory, before, after) in [("512Mi", 4_000_000, 1_412_000), ("8Gi", 1_412_000, 4_000_000)] {
+        scene.limit_pods_to(memory);
+        scene.has_bound(before);
+        scene.kubernetes.respond_once(SEND, 503, json!({"error": "busy"}));
+        assert_eq!(scene.resize(json!({})).await, [SEND]);
+        assert!(scene.message("Progressing").contains(&format!("countersMax {after} is not in force yet")));
+
+        scene.has_bound(before);
+        scene.kubernetes.respond_once(SEND, 200, json!({"countersMax": after}));
+        assert_eq!(scene.resize(json!({})).await, [SEND]);
+        assert_eq!(scene.status()["capacity"]["defaultCountersMax"], after);
+        assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted");
+        assert_eq!(scene.message("Degraded").contains("512Mi allows 1412000 counters"), memory == "512Mi");
+    }
+}
+
+#[tokio::test]
+async fn bound_from_an_older_operator_or_from_a_user_is_kept_and_reported() {
+    for (last_default, bound) in [(Value::Null, 4_000_000), (json!(4_000_000), 3_000_000)] {
+        let scene = Scene::with_volumes().await;
+        scene.kubernetes.change(CLUSTER, &json!({"status": {"capacity": {"defaultCountersMax": last_default}}}));
+        scene.limit_pods_to("512Mi");
+        for _ in 0..2 {
+            scene.has_bound(bound);
+            assert_eq!(scene.resize(json!({})).await, [""; 0]);
+            assert_eq!(scene.condition("Degraded"), "Degraded=True MemoryTooSmall");
+            assert!(scene.message("Degraded").contains("the pods have 512Mi, which is enough for 1412000"));
+        }
+    }
+}
+
+#[tokio::test]
+async fn few_counters_fit_into_a_small_pod() {
+    let scene = Scene::with_volumes().await;
+    scene.has_bound(1000);
+    scene.limit_pods_to("128Mi");
+    scene.resize(json!({"paused": true, "version": "0.5.0", "countersMax": 1000})).await;
+    assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted");
 }
