@@ -8,6 +8,7 @@ pub mod binding_status;
 pub mod capacity_status;
 pub mod cluster;
 pub mod cluster_backup;
+pub mod cluster_metadata;
 pub mod cluster_pods;
 pub mod cluster_security;
 pub mod cluster_service;

@@ -281,6 +281,9 @@ pub(crate) fn variables(name_rules: &[Value]) -> Schema {
 }
 
 pub(crate) fn foreign_keys() -> kube::core::Rule {
-    kube::core::Rule::new("self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))")
-        .message("the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix")
+    let own = ["name", "instance", "component", "managed-by"].map(|key| format!("'app.kubernetes.io/{key}' in self"));
+    kube::core::Rule::new(format!("self.all(key, !key.startsWith('quorate.dev/')) && !({})", own.join(" || "))).message(
+        "the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the \
+         operator; use another key",
+    )
 }

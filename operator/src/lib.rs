@@ -9,6 +9,7 @@
 )]
 
 pub mod cluster;
+pub mod inherited;
 pub mod limiter;
 pub mod names;
 pub mod program;

@@ -9,7 +9,9 @@ use std::path::Path;
 use quorate_crds::RateLimitClusterStatus;
 use quorate_crds::cluster_settings::{Source, VARIABLES};
 use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
-use quorate_operator::cluster::build::{ClusterSize, Objects, build, min_available, template_name};
+use quorate_operator::cluster::build::{
+    ClusterSize, Objects, build, keep_claim_template, min_available, template_name,
+};
 use quorate_operator::cluster::observe::Observation;
 use quorate_operator::cluster::state::ClusterState;
 use quorate_operator::cluster::validate::{DesiredCluster, validate};
@@ -351,4 +353,22 @@ fn bootstrap_record_is_parsed_as_it_was_written() {
         let state = ClusterState::new(&Names::new("edge"), "", &observation, &RateLimitClusterStatus::default());
         assert_eq!(state.bootstrap, Some(how));
     }
+}
+
+#[test]
+fn inherited_metadata_yields_to_specific_fields_and_a_running_template() {
+    let size = ClusterSize { pods: 3, voters: 3, voting_pods: 3, lost_voters: 0 };
+    let spec = json!({
+        "version": "0.6.0", "inheritedMetadata": {"labels": {"team": "all"}, "annotations": {"owner": "all"}},
+        "podTemplate": {"labels": {"team": "pods"}}, "service": {"annotations": {"owner": "service"}},
+    });
+    let Objects { service, mut stateful_set, .. } = build(&desired(&spec), size, OPERATOR);
+    assert_eq!(service.metadata.annotations.unwrap()["owner"], "service");
+    let set = json!(stateful_set.spec);
+    assert_eq!(set["template"]["metadata"]["labels"]["team"], "pods");
+    assert_eq!(set["volumeClaimTemplates"][0]["metadata"]["labels"]["team"], "all");
+    let running = build(&shortest(), size, OPERATOR).stateful_set;
+    keep_claim_template(&mut stateful_set, Some(&running));
+    assert_eq!(stateful_set.spec.volume_claim_templates, running.spec.volume_claim_templates);
+    assert_eq!(stateful_set.spec.selector, running.spec.selector);
 }

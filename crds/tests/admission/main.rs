@@ -174,7 +174,7 @@ fn volume_size_can_be_taken_back_to_the_actual_size() {
 }
 
 #[test]
-fn class_of_existing_volumes_cannot_change() {
+fn class_of_existing_volumes_can_change() {
     let cluster = |storage: &Value| {
         let status = json!({"capacity": {"storage": "1Gi"}});
         json!({"metadata": {"name": "edge"}, "spec": {"version": "0.3.0", "storage": storage}, "status": status})
@@ -186,11 +186,7 @@ fn class_of_existing_volumes_cannot_change() {
     for old in &classes {
         for new in &classes {
             let refusals = schema::refusals(&schema, &cluster(new), Some(&cluster(old))).concat();
-            assert_eq!(
-                refusals.contains("the storage class of existing volumes cannot change"),
-                old != new,
-                "{old} {new}"
-            );
+            assert_eq!(refusals, "", "{old} {new}");
         }
     }
 }

@@ -86,7 +86,7 @@ async fn apply_certificate(
     let (namespace, name) = (&desired.namespace, desired.names.node_certificate());
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"));
     let certificates: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), namespace, &kind);
-    let certificate = json!({
+    let mut certificate = json!({
         "apiVersion": kind.api_version, "kind": kind.kind, "metadata": owned(desired, name.clone()),
         "spec": {
             "secretName": name,
@@ -99,6 +99,9 @@ async fn apply_certificate(
             "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
         },
     });
+    if !desired.spec.inherited_metadata.is_empty() {
+        certificate["spec"]["secretTemplate"] = json!(desired.spec.inherited_metadata);
+    }
     let intent = Intent::of(&kind.kind, &name, &certificate);
     // If reading fails, the apply reports why, or succeeds with the permissions of an older chart.
     let observed = certificates.get_metadata(&name).await.ok().map(|found| found.metadata);

@@ -11,10 +11,11 @@ use kube::Api;
 use kube::api::{DeleteParams, PostParams, Preconditions};
 use quorate_certificates::Issued;
 
-use super::build::owned;
+use super::build::annotated;
 use super::validate::DesiredCluster;
 use crate::context::{ClusterObject, Context};
 use crate::error::{Error, done_or_gone};
+use crate::inherited::{inherit, record, recorded};
 use crate::keys::{FILES, Keys};
 use crate::names::{ClusterKey, KEPT_BY_ANNOTATION, KEYS_SERIAL_ANNOTATION, OPERATOR_KEYS_LABEL};
 
@@ -25,7 +26,8 @@ const KEYS: &str = "keys";
 #[derive(Clone, Debug, Default)]
 pub struct StoredKeys {
     pub keys: Option<Keys>,
-    /// Whether the Secret must be written even if the keys stay: they were recovered, or lack the highest serial number.
+    /// Whether the Secret must be written even if the keys stay: they were recovered, they lack the highest serial number,
+    /// or `spec.inheritedMetadata` has changed.
     pub(super) is_stale: bool,
     /// The highest serial number in both Secrets; 0 if they have none.
     pub(super) serial: u64,
@@ -58,6 +60,7 @@ pub(super) async fn load(
     let found = secrets.get_opt(&name).await.map_err(Error::api(what()))?;
     let version = found.as_ref().and_then(|secret| secret.metadata.resource_version.clone());
     let (stored_serial, mounted_serial) = (found.as_ref().map_or(0, serial_of), mounted.map_or(0, serial_of));
+    let inherited = found.as_ref().and_then(|secret| recorded(&secret.metadata));
     let stored = found.and_then(|secret| serde_json::from_slice(&secret.data?.remove(KEYS)?.0).ok());
     // Keys of a deleted cluster of this name are replaced.
     let stored = stored.filter(|keys: &Keys| keys.cluster_uid == desired.uid);
@@ -69,7 +72,9 @@ pub(super) async fn load(
         Some(mounted) if stored.as_ref().is_none_or(|keys| is_superseded(keys, mounted)) => recover(desired, mounted)?,
         _ => None,
     };
-    let is_stale = recovered.is_some() || stored_serial < mounted_serial.max(1);
+    let is_stale = recovered.is_some()
+        || stored_serial < mounted_serial.max(1)
+        || inherited != record(&desired.spec.inherited_metadata);
     Ok(StoredKeys { keys: recovered.or(stored), is_stale, serial: stored_serial.max(mounted_serial), version })
 }
 
@@ -100,14 +105,15 @@ pub(super) async fn store(
     let (secrets, name) = (own_secrets(context), name_of(&desired.key()));
     let what = format!("writing Secret {}/{name}", context.own_namespace);
     let json = serde_json::to_vec(keys).map_err(|error| Error::api(&*what)(kube::Error::SerdeError(error)))?;
+    let own = ObjectMeta {
+        name: Some(name.clone()),
+        resource_version: before.version.clone(),
+        labels: Some(BTreeMap::from([(OPERATOR_KEYS_LABEL.to_owned(), desired.names.cluster())])),
+        annotations: Some(BTreeMap::from([(KEYS_SERIAL_ANNOTATION.to_owned(), serial.to_string())])),
+        ..ObjectMeta::default()
+    };
     let secret = Secret {
-        metadata: ObjectMeta {
-            name: Some(name.clone()),
-            resource_version: before.version.clone(),
-            labels: Some(BTreeMap::from([(OPERATOR_KEYS_LABEL.to_owned(), desired.names.cluster())])),
-            annotations: Some(BTreeMap::from([(KEYS_SERIAL_ANNOTATION.to_owned(), serial.to_string())])),
-            ..ObjectMeta::default()
-        },
+        metadata: inherit(&desired.spec.inherited_metadata, own),
         data: Some(BTreeMap::from([(KEYS.to_owned(), ByteString(json))])),
         ..Secret::default()
     };
@@ -141,7 +147,7 @@ pub(super) fn node_secret(desired: &DesiredCluster, keys: &Keys, serial: u64, ow
         (KEYS_SERIAL_ANNOTATION.to_owned(), serial.to_string()),
     ]);
     Secret {
-        metadata: ObjectMeta { annotations: Some(annotations), ..owned(desired, desired.names.node_keys()) },
+        metadata: annotated(desired, desired.names.node_keys(), annotations),
         data: Some(files.map(|(name, content)| (name.to_owned(), ByteString(content.into_bytes()))).collect()),
         ..Secret::default()
     }

@@ -23,10 +23,11 @@ pub(super) fn budget(desired: &DesiredCluster, size: ClusterSize) -> Option<PodD
     })
 }
 
-/// The minimum number of ready pods after an eviction; `None` for a single pod, which a drain may evict.
+/// The minimum number of ready pods after an eviction; `None` for a single pod, which a drain may evict unless
+/// that destroys its disk.
 pub fn min_available(desired: &DesiredCluster, size: ClusterSize) -> Option<usize> {
     let pods = size.pods.max(size.voting_pods);
-    if pods <= 1 {
+    if pods <= 1 && size.lost_voters == 0 {
         return None;
     }
     let target = voters_of(size.pods.min(desired.replicas));
@@ -36,6 +37,6 @@ pub fn min_available(desired: &DesiredCluster, size: ClusterSize) -> Option<usiz
     let spare = (voters.saturating_sub(1) / 2).saturating_sub(size.lost_voters);
     // With a single voter the cluster is unavailable whenever that pod is replaced. The user accepted this by choosing
     // so few replicas, and neither a drain nor a rollout should wait forever.
-    let spare = if target == 1 && size.voters <= 1 { 1 } else { spare };
+    let spare = if target == 1 && size.voters <= 1 && size.lost_voters == 0 { 1 } else { spare };
     Some(pods.saturating_sub(spare))
 }

@@ -20,11 +20,12 @@ use quorate_api::spec::API_VERSION;
 use quorate_crds::cluster::CLUSTER_KIND;
 
 use super::validate::DesiredCluster;
+use crate::inherited::inherit;
 
 pub use disruption::min_available;
 pub use pod::template_name;
 pub use services::{may_have_ready_service, ready_service_name};
-pub use stateful_set::{claim_template, keep_claim_template};
+pub use stateful_set::{claim_template, inherited_by_claims, keep_claim_template};
 
 /// The current size of a cluster, which may differ from the desired one during an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,13 +78,23 @@ pub fn build(desired: &DesiredCluster, size: ClusterSize, operator: Option<&str>
 
 /// The metadata of an object that is deleted together with its cluster.
 pub(super) fn owned(desired: &DesiredCluster, name: String) -> ObjectMeta {
-    ObjectMeta {
+    let own = ObjectMeta {
         name: Some(name),
         namespace: Some(desired.namespace.clone()),
         labels: Some(desired.names.labels()),
         owner_references: Some(vec![owner(desired, true)]),
         ..ObjectMeta::default()
+    };
+    inherit(&desired.spec.inherited_metadata, own)
+}
+
+/// Like [`owned`], with annotations that take precedence over inherited ones.
+pub(super) fn annotated(desired: &DesiredCluster, name: String, annotations: BTreeMap<String, String>) -> ObjectMeta {
+    let mut metadata = owned(desired, name);
+    for (key, value) in annotations {
+        metadata.annotations.get_or_insert_default().insert(key, value);
     }
+    metadata
 }
 
 /// Without `controls`, the reference only causes the object to be deleted with the cluster.

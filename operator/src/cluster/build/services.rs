@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_crds::cluster::READY_SUFFIX;
 
-use super::{owned, some_map};
+use super::{annotated, owned};
 use crate::cluster::validate::DesiredCluster;
 use crate::ports::{ADMIN_PORT, GOSSIP_PORT, GRPC_PORT, HTTP_PORT, RAFT_PORT, REDIS_PORT};
 
@@ -20,7 +20,7 @@ pub(super) fn clients(desired: &DesiredCluster) -> Service {
         options.annotations.insert(READY_ANNOTATION.to_owned(), ready_service_name(desired));
     }
     Service {
-        metadata: ObjectMeta { annotations: some_map(&options.annotations), ..owned(desired, desired.names.cluster()) },
+        metadata: annotated(desired, desired.names.cluster(), options.annotations),
         spec: Some(ServiceSpec {
             type_: Some(options.type_.unwrap_or_default().as_str().to_owned()),
             traffic_distribution: options.traffic_distribution.map(|preference| preference.as_str().to_owned()),

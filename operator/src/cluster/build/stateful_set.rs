@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{ClusterSize, owned, pod, pods};
 use crate::cluster::validate::DesiredCluster;
+use crate::inherited::{inherit, recorded};
 use crate::names::VOLUME;
 
 /// `Parallel`, because nodes bootstrap their cluster together. `OnDelete`, because the planner decides which pod is
@@ -41,28 +42,38 @@ pub(super) fn stateful_set(desired: &DesiredCluster, size: ClusterSize) -> State
     }
 }
 
-/// Copies size and class of the running `StatefulSet`'s claim template, which cannot change. Claims grow after they are
-/// bound, and the planner replaces a `StatefulSet` that has no volumes.
+/// Copies metadata, size and class of the running `StatefulSet`'s claim template, which cannot change. For another
+/// template, the planner replaces the `StatefulSet`.
 pub fn keep_claim_template(set: &mut StatefulSet, running: Option<&StatefulSet>) {
-    let Some(running) = running.and_then(claim_template) else { return };
-    for claim in set.spec.volume_claim_templates.iter_mut().flatten().filter_map(|claim| claim.spec.as_mut()) {
-        claim.resources.clone_from(&running.resources);
-        claim.storage_class_name.clone_from(&running.storage_class_name);
+    let Some(running) = running.and_then(first_claim) else { return };
+    for claim in set.spec.volume_claim_templates.iter_mut().flatten() {
+        claim.metadata.clone_from(&running.metadata);
+        if let Some((spec, running)) = claim.spec.as_mut().zip(running.spec.as_ref()) {
+            spec.resources.clone_from(&running.resources);
+            spec.storage_class_name.clone_from(&running.storage_class_name);
+        }
     }
 }
 
 pub fn claim_template(set: &StatefulSet) -> Option<&PersistentVolumeClaimSpec> {
-    set.spec.volume_claim_templates.as_ref()?.first()?.spec.as_ref()
+    first_claim(set)?.spec.as_ref()
+}
+
+/// The [record](crate::inherited::record) of what new claims inherit.
+pub fn inherited_by_claims(set: &StatefulSet) -> Option<String> {
+    recorded(&first_claim(set)?.metadata)
+}
+
+fn first_claim(set: &StatefulSet) -> Option<&PersistentVolumeClaim> {
+    set.spec.volume_claim_templates.as_ref()?.first()
 }
 
 fn claim(desired: &DesiredCluster) -> PersistentVolumeClaim {
     let storage = &desired.spec.storage;
+    let own =
+        ObjectMeta { name: Some(VOLUME.to_owned()), labels: Some(desired.names.labels()), ..ObjectMeta::default() };
     PersistentVolumeClaim {
-        metadata: ObjectMeta {
-            name: Some(VOLUME.to_owned()),
-            labels: Some(desired.names.labels()),
-            ..ObjectMeta::default()
-        },
+        metadata: inherit(&desired.spec.inherited_metadata, own),
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             storage_class_name: storage.storage_class_name.clone(),

@@ -6,10 +6,12 @@ use std::time::Duration;
 use k8s_openapi::jiff::Timestamp;
 use quorate_api::spec::{API_VERSION, BINDING_KIND};
 use quorate_crds::cluster::CLUSTER_KIND;
+use quorate_crds::cluster_metadata::InheritedMetadata;
 use quorate_limits::PolicyName;
 use serde_json::{Value, json};
 use siphasher::sip::SipHasher13;
 
+use crate::inherited::{metadata_patch, record};
 use crate::names::{ClusterKey, Names};
 use crate::policy::cache::binding_summary::BindingSummary;
 use crate::policy::cache::foreign::extension_policy::{
@@ -57,6 +59,9 @@ pub struct DesiredObject {
     owners: Vec<Owner>,
     /// Values of `null` remove an annotation.
     annotations: Value,
+    inherited: InheritedMetadata,
+    /// In a patch, the record of what the existing object has inherited.
+    inherited_before: Option<String>,
     spec: Value,
 }
 
@@ -66,7 +71,11 @@ impl DesiredObject {
         if let Some(owner) = owners.first() {
             annotations[OWNER_ANNOTATION] = owner.name.as_str().into();
         }
-        Self { kind, name, owners, annotations, spec }
+        Self { kind, name, owners, annotations, inherited: InheritedMetadata::default(), inherited_before: None, spec }
+    }
+
+    pub fn inheriting(self, inherited: &InheritedMetadata) -> Self {
+        Self { inherited: inherited.clone(), ..self }
     }
 
     /// Whether the object needs no update. Any added field could lift the quota, so the desired spec states the defaults.
@@ -74,6 +83,7 @@ impl DesiredObject {
         self.owners.first().is_some_and(|owner| owner.name == existing.owner)
             && self.owners.iter().filter_map(|owner| owner.uid.as_ref()).eq(&existing.owner_uids)
             && existing.retired_at.is_none()
+            && existing.inherited == record(&self.inherited)
             && own_fields(existing).is_some_and(|spec| spec == self.spec)
     }
 
@@ -82,6 +92,7 @@ impl DesiredObject {
         if let Some(spec) = own_fields(existing) {
             remove_others(&mut self.spec, &spec);
         }
+        self.inherited_before.clone_from(&existing.inherited);
         if existing.retired_at.is_some() {
             self.annotations[RETIRED_ANNOTATION] = Value::Null;
         }
@@ -90,12 +101,13 @@ impl DesiredObject {
 
     pub fn to_json(&self) -> Value {
         let PolicyName { namespace, name } = &self.name;
-        let mut metadata = json!({
-            "name": name,
-            "namespace": namespace,
-            "labels": { MANAGED_BY.0: MANAGED_BY.1 },
-            "annotations": self.annotations,
-        });
+        let mut metadata = metadata_patch(&self.inherited, self.inherited_before.as_deref());
+        metadata["name"] = name.as_str().into();
+        metadata["namespace"] = namespace.as_str().into();
+        metadata["labels"][MANAGED_BY.0] = MANAGED_BY.1.into();
+        for (key, value) in self.annotations.as_object().into_iter().flatten() {
+            metadata["annotations"][key] = value.clone();
+        }
         let reference = |(position, Owner { api_version, kind, name, uid }): (usize, &Owner)| json!({ "apiVersion": api_version, "kind": kind, "name": name, "uid": uid, "controller": position == 0 });
         if !self.owners.is_empty() {
             metadata["ownerReferences"] = self.owners.iter().enumerate().map(reference).collect();

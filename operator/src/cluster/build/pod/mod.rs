@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::PodTemplateSpec;
 use siphasher::sip::SipHasher13;
 
 use crate::cluster::validate::DesiredCluster;
+use crate::inherited::inherit;
 use crate::names::TEMPLATE_ANNOTATION;
 use crate::template_generation::Generation;
 
@@ -42,6 +43,7 @@ fn unnamed(desired: &DesiredCluster) -> PodTemplateSpec {
         Generation::One => first,
         Generation::Two => generation_2::template(desired, first),
     };
+    template.metadata = template.metadata.map(|own| inherit(&desired.spec.inherited_metadata, own));
     if let Some(spec) = &mut template.spec {
         options::add(desired, spec);
     }

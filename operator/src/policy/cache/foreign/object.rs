@@ -14,6 +14,7 @@ use quorate_limits::PolicyName;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::inherited::recorded;
 use crate::policy::admission::Labels;
 use crate::policy::cache::watched::{ObjectVersion, Summary, name_of, version_of};
 
@@ -76,6 +77,8 @@ pub struct Generated {
     pub owner_uids: Vec<String>,
     /// See [`RETIRED_ANNOTATION`].
     pub retired_at: Option<Timestamp>,
+    /// See [`recorded`].
+    pub inherited: Option<String>,
     /// As JSON; empty if it is too large.
     pub spec: String,
 }
@@ -91,6 +94,7 @@ impl Generated {
             owner: owner.clone(),
             owner_uids: object.owner_references().iter().map(|owner| owner.uid.clone()).collect(),
             retired_at: object.annotations().get(RETIRED_ANNOTATION).and_then(|time| time.parse().ok()),
+            inherited: recorded(&object.metadata),
             spec: spec.unwrap_or_default(),
         })
     }
@@ -135,8 +139,9 @@ impl<K: ForeignKind> Summary for ObjectSummary<K> {
 
     fn bytes(&self) -> usize {
         let labels: usize = self.labels.iter().map(|(key, value)| 96 + key.len() + value.len()).sum();
-        let generated =
-            self.generated.as_ref().map_or(0, |it| it.owner.len() + it.spec.len() + 64 * it.owner_uids.len());
+        let generated = self.generated.as_ref().map_or(0, |it| {
+            it.owner.len() + it.spec.len() + it.inherited.as_ref().map_or(0, String::len) + 64 * it.owner_uids.len()
+        });
         FIXED_BYTES + 2 * self.name.name.len() + labels + generated + self.content.bytes()
     }
 

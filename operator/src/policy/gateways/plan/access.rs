@@ -44,12 +44,14 @@ impl<'a> GatewayPlanner<'a> {
     pub(super) fn plan_access(&mut self, cluster: &ClusterFacts, namespace: &str) -> Result<(), Outcome> {
         let (objects, resource) = (self.inputs.objects, &*cluster.resource);
         let (key, uid) = (ClusterKey::of(resource), &resource.metadata.uid);
+        let inherited = &resource.spec.inherited_metadata;
         let mut results = Vec::new();
         if namespace != key.namespace {
-            results.push(self.ensure(&objects.grants, render::grant(&key, uid.clone(), namespace)));
+            results
+                .push(self.ensure(&objects.grants, render::grant(&key, uid.clone(), namespace).inheriting(inherited)));
         }
         if let Some(namespaces) = self.proxies.get(&key).filter(|_| restricts_clients(resource)) {
-            let desired = render::network_policy(&key, uid.clone(), namespaces);
+            let desired = render::network_policy(&key, uid.clone(), namespaces).inheriting(inherited);
             results.push(self.ensure(&objects.network_policies, desired));
         }
         results.into_iter().collect()

@@ -574,3 +574,17 @@ fn longest_routes_have_different_valid_names() {
     assert_ne!(of("x"), of("y"));
     assert!(of("x").name.len() <= 253 && !of("x").name.contains(".-"), "{}", of("x").name);
 }
+
+#[test]
+fn grant_and_network_policy_follow_inherited_metadata() {
+    let mut world = World::new().cluster(&json!({ "network": { "clientsFrom": [{ "podSelector": {} }] } }));
+    for labels in [json!({ "team": "a" }), json!({ "team": "b" }), json!({})] {
+        let cluster = world.objects.values_mut().find(|it| it["kind"] == "RateLimitCluster").unwrap();
+        cluster["spec"]["inheritedMetadata"] = json!({ "labels": labels });
+        world = world.settled();
+        for kind in ["ReferenceGrant", "NetworkPolicy"] {
+            assert_eq!(world.of_kind(kind)[0]["metadata"]["labels"]["team"], labels["team"], "{kind}");
+        }
+        assert!(world.plan().writes.is_empty());
+    }
+}
