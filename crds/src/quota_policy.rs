@@ -30,6 +30,7 @@ use crate::policy_status::QuotaPolicyStatus;
     printcolumn(name = "Accepted", type_ = "string", json_path = ".status.conditions[?(@.type=='Accepted')].reason"),
     printcolumn(name = "Enforced", type_ = "string", json_path = ".status.enforcedOn"),
     printcolumn(name = "Denied", type_ = "integer", json_path = ".status.deniedRequests"),
+    printcolumn(name = "Warnings", type_ = "string", json_path = ".status.warnings[0].reason"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Message",

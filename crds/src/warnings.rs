@@ -11,7 +11,7 @@ pub const WARNINGS_MAX: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, KubeSchema)]
 pub struct StatusWarning {
     /// The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-    /// removed `accounts` or `overflowTo`, or lowered `keepPeriods`.
+    /// removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
     /// `CountsNothing`: no policy counts the binding's requests.
     /// `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
     /// precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the

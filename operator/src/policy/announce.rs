@@ -1,7 +1,7 @@
 //! Announces an edit that takes accounts or overrides away before the cluster gets it: first in an Event, and then in the policy's status.
 //! A restarted operator could not find the warning again, so a crash may repeat the Event, but never loses it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::stream::{self, StreamExt as _};
@@ -13,7 +13,7 @@ use quorate_limits::PolicyName;
 
 use super::cache::policy_summary::PolicySummary;
 use super::cache::watched::Summary as _;
-use super::policies::account_edits::{AccountEdits, warnings_in_status, warnings_of_edit};
+use super::policies::account_edits::{AccountEdits, balances, warning_of_rename, warnings_in_status, warnings_of_edit};
 use super::policies::change::{Change, Changes};
 use super::policies::documents::new_documents;
 use super::policies::outlines::Outlines;
@@ -31,18 +31,29 @@ pub async fn announce_edits(
     let has_overrides = |name: &PolicyName| writer.cache.overrides().names(name).next().is_some();
     let at_risk =
         |name: &PolicyName| stored.limits_of(name).filter(|it| it.options.accounts.is_some() || has_overrides(name));
+    let is_new = |name: &PolicyName| stored.limits_of(name).is_none();
+    let mut with_balances: HashMap<&str, Vec<_>> = HashMap::new();
+    if changes.keys().any(is_new) {
+        for policy in stored.whole().filter(|policy| balances(policy).next().is_some()) {
+            with_balances.entry(&policy.name.namespace).or_default().push(policy);
+        }
+    }
+    let predecessors = |name: &PolicyName| with_balances.get(name.namespace.as_str()).filter(|_| is_new(name));
     let mut edits = changes.clone();
-    edits.retain(|name, _| at_risk(name).is_some());
+    edits.retain(|name, _| at_risk(name).is_some() || predecessors(name).is_some());
     let (documents, unreadable) = new_documents(writer.context, writer.heartbeat, &edits).await;
     let crd_lacks_warnings = writer.cache.policies().crd_lacks_warnings;
     let (mut events, mut statuses, mut waiting) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (name, change) in edits {
         let Change::Put(policy, _) = change else { continue };
-        let Some((before, document)) = stored.limits_of(&name).zip(documents.get(&name)) else {
+        let Some(document) = documents.get(&name) else {
             waiting.insert(name);
             continue;
         };
-        let warnings = warnings_of_edit(before, document, writer.cache);
+        let warnings = match stored.limits_of(&name) {
+            Some(before) => warnings_of_edit(before, document, writer.cache),
+            None => Vec::from_iter(predecessors(&name).and_then(|others| warning_of_rename(others, document))),
+        };
         let has_event = announced.warnings(&policy) == warnings;
         if warnings.is_empty() || has_event && (crd_lacks_warnings || warnings_in_status(&policy) == warnings) {
             continue;

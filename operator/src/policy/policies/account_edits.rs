@@ -8,7 +8,7 @@ use quorate_api::account_warnings::unfit_overrides::UnfitOverrides;
 use quorate_api::http::policy_ref;
 use quorate_api::spec::PolicyDocument;
 use quorate_crds::{StatusWarning, WarningReason};
-use quorate_limits::{Policy, PolicyName};
+use quorate_limits::{Algorithm, Policy, PolicyName};
 use serde_json::value::RawValue;
 
 use super::change::{Change, Changes};
@@ -61,8 +61,7 @@ pub fn warnings_in_status(policy: &PolicySummary) -> Vec<StatusWarning> {
 
 /// The warnings about replacing `before` by the policy in `document`.
 pub fn warnings_of_edit(before: &Policy, document: &RawValue, cache: &ObjectCache) -> Vec<StatusWarning> {
-    let document = serde_json::from_str::<PolicyDocument>(document.get()).ok();
-    let Some(after) = document.and_then(|document| Policy::try_from(&document).ok()) else { return Vec::new() };
+    let Some(after) = policy_in(document) else { return Vec::new() };
     let of_accounts = edit_warnings(before, Some(&after)).into_iter().map(|it| (WarningReason::AccountsRetired, it));
     let of_overrides = UnfitOverrides::of_edit(before, &after).and_then(|mut unfit| {
         let index = cache.overrides();
@@ -75,6 +74,33 @@ pub fn warnings_of_edit(before: &Policy, document: &RawValue, cache: &ObjectCach
         Some((WarningReason::OverridesStopApplying, unfit.warning()?))
     });
     of_accounts.chain(of_overrides).map(|(reason, warning)| StatusWarning::new(reason, &warning.to_string())).collect()
+}
+
+fn policy_in(document: &RawValue) -> Option<Policy> {
+    Policy::try_from(&serde_json::from_str::<PolicyDocument>(document.get()).ok()?).ok()
+}
+
+/// The names of a policy's `Balance` limits.
+pub fn balances(policy: &Policy) -> impl Iterator<Item = &String> {
+    policy.limits.iter().filter(|limit| limit.algorithm == Algorithm::Balance).map(|limit| &limit.name)
+}
+
+/// The warning about a new policy that repeats a `Balance` of one of `others` for the same requests. Kubernetes has no
+/// rename: tools create the new object, and then delete the old one.
+pub fn warning_of_rename(others: &[&Policy], document: &RawValue) -> Option<StatusWarning> {
+    let new = policy_in(document)?;
+    let is_alike = |old: &&&Policy| {
+        old.domain == new.domain
+            && old.matches == new.matches
+            && old.count_by == new.count_by
+            && balances(old).any(|name| balances(&new).any(|other| other == name))
+    };
+    let old = policy_ref(others.iter().filter(is_alike).map(|old| &old.name).min()?);
+    let message = format!(
+        "metadata.name: the policy repeats a Balance of {old} without its accounts, so clients lack their grants and can be \
+         locked out; if you have renamed that policy, undo the rename"
+    );
+    Some(StatusWarning::new(WarningReason::AccountsRetired, &message))
 }
 
 /// The note of an Event about the deletions among `changes`; `None` if none of these policies has accounts.

@@ -7,8 +7,9 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::StatusCode;
 use k8s_openapi::api::core::v1::ObjectReference;
+use kube::runtime::reflector::ObjectRef;
 use quorate_api::http::{Fault, PolicyChanged, PolicySet, policy_ref};
-use quorate_crds::{Reason, WarningReason};
+use quorate_crds::{QuotaPolicy, Reason, WarningReason};
 use quorate_limits::feature_level::{ACCOUNTS, CLIENT_QUOTAS, EVERYDAY, INVOICES};
 use quorate_limits::{Owner, PolicyName};
 use tokio::task::coop::consume_budget;
@@ -229,16 +230,41 @@ impl PolicyPusher {
         self.announced_deletions.retain(|name| changes.get(name) == Some(&Change::Delete));
         let mut deletions = changes.clone();
         deletions.retain(|name, change| *change == Change::Delete && !self.announced_deletions.contains(name));
-        let events = &request.context.events;
-        if let Some(lost) = LostUse::of(rows, &deletions).report() {
-            tracing::info!(target: DELETIONS_LOG_TARGET, cluster = %request.key, "{}", lost.note);
-            events.publish_lost_use(request.resource, lost.note, lost.is_serious).await;
-        }
-        if let Some(note) = self.stored.as_ref().and_then(|stored| note_of_deletions(&stored.outlines, &deletions)) {
+        for note in self.publish_deletions(request.context, request.resource, rows, &deletions).await {
             tracing::info!(target: DELETIONS_LOG_TARGET, cluster = %request.key, "{note}");
-            events.publish_warning(request.resource, WarningReason::AccountsRetired.as_str(), note).await;
+        }
+        // A tenant cannot read the Events in the cluster's namespace, and must not see the policies of others.
+        let mut of_tenants: BTreeMap<&str, Changes> = BTreeMap::new();
+        for name in deletions.keys().filter(|name| name.namespace != request.key.namespace) {
+            of_tenants.entry(&name.namespace).or_default().insert(name.clone(), Change::Delete);
+        }
+        for own in of_tenants.into_values() {
+            let Some(first) = own.keys().next() else { continue };
+            let policy = ObjectRef::<QuotaPolicy>::new(&first.name).within(&first.namespace).into();
+            self.publish_deletions(request.context, &policy, rows, &own).await;
+            request.heartbeat.beat();
         }
         self.announced_deletions.extend(deletions.into_keys());
+    }
+
+    /// Returns the notes of the Events.
+    async fn publish_deletions(
+        &self,
+        context: &Context,
+        about: &ObjectReference,
+        rows: &[PolicyRow],
+        deletions: &Changes,
+    ) -> Vec<String> {
+        let mut notes = Vec::new();
+        if let Some(lost) = LostUse::of(rows, deletions).report() {
+            notes.push(lost.note.clone());
+            context.events.publish_lost_use(about, lost.note, lost.is_serious).await;
+        }
+        if let Some(note) = self.stored.as_ref().and_then(|stored| note_of_deletions(&stored.outlines, deletions)) {
+            notes.push(note.clone());
+            context.events.publish_warning(about, WarningReason::AccountsRetired.as_str(), note).await;
+        }
+        notes
     }
 
     /// Records the new versions that have caused this error, so that the others can be sent without them. Returns

@@ -180,3 +180,28 @@ async fn renamed_limit_names_the_overrides_that_stop_applying() {
     assert!(message.contains("stop applying, with all their limits: shop/acme."), "{warnings}");
     assert_eq!(scene.events(), [format!("p Warning OverridesStopApplying {message}")]);
 }
+
+#[tokio::test]
+async fn renamed_policy_of_a_tenant_is_reported_in_its_namespace() {
+    let mut scene = scene().await;
+    scene.change_cluster(&json!({ "spec": { "allowedNamespaces": ["web"] } }));
+    let retired = json!("AccountsRetired");
+    for (name, balance, reason) in
+        [("web/old", "minute", Value::Null), ("web/other", "gifts", Value::Null), ("web/new", "minute", retired)]
+    {
+        apply(&scene.kubernetes, name, "edge", 1);
+        let limits = json!([{ "name": balance, "algorithm": "Balance", "limit": 0 }]);
+        let spec = json!({ "clusterRef": { "namespace": "shop" }, "limits": limits, "accounts": {} });
+        scene.kubernetes.change(&path(name), &json!({ "spec": spec }));
+        assert!(scene.reconcile().await);
+        assert_eq!(scene.status_warnings(&path(name))[0]["reason"], reason, "{name}");
+    }
+    scene.kubernetes.remove(&path("web/old"));
+    scene.kubernetes.remove(&path("shop/p"));
+    assert!(scene.reconcile().await);
+    assert_eq!(scene.status_warnings(&path("web/new"))[0]["reason"], "AccountsRetired");
+    let events = scene.kubernetes.list("/apis/events.k8s.io/v1/namespaces/web/events");
+    let deletion = events.iter().find(|event| event["regarding"]["name"] == "old").unwrap();
+    let note = "web/old: the deletion retires the policy's accounts; create it again within 35 days to continue them";
+    assert_eq!((events.len(), deletion["note"].as_str()), (2, Some(note)));
+}
