@@ -13,7 +13,7 @@ use crate::quantity::Quantity;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Image {
-    /// The image without its tag.
+    /// The image without its tag. The chart's value `nodeImage.repository` sets the default for new clusters.
     #[serde(default = "default_repository")]
     #[schemars(length(min = 1, max = 255), regex(pattern = r"^[a-z0-9]([a-z0-9._:/-]*[a-z0-9])?$"))]
     #[x_kube(validation = Rule::new("!self.matches(':[^/]*$')")
@@ -135,8 +135,8 @@ pub struct PodTemplate {
     /// Who chooses the user and group of the pods. Absent: `Fixed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<PodUser>,
-    /// The generation of the pod template. The default depends only on the version: 1 for a version below 0.2, 2 for
-    /// later ones. Set an older generation to keep the template while you upgrade the version.
+    /// The generation of the pod template. Absent: the newest that the version supports. Set the current generation to
+    /// keep the template while you upgrade the version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 2))]
     pub generation: Option<i32>,

@@ -62,19 +62,19 @@ fn definitions_have_the_stable_names() {
             "quotapolicies",
             "QuotaPolicy",
             "qp",
-            vec!["Limits", "Cluster", "Accepted", "Enforced", "Denied", "Age", "Message"],
+            vec!["Limits", "Cluster", "Accepted", "Enforced", "Denied", "Warnings", "Age", "Message"],
         ),
         (
             "quotaoverrides",
             "QuotaOverride",
             "qo",
-            vec!["Policy", "Client", "Limits", "Expires", "Enforced", "Reason", "Age", "Message"],
+            vec!["Policy", "Client", "Limits", "Expires", "Enforced", "Reason", "Warnings", "Age", "Message"],
         ),
         (
             "quotabindings",
             "QuotaBinding",
             "qb",
-            vec!["Routes", "Domain", "Cluster", "Enforced", "Reason", "Age", "Message"],
+            vec!["Routes", "Domain", "Cluster", "Enforced", "Reason", "Warnings", "Age", "Message"],
         ),
     ] {
         let crd = definition(plural);
@@ -108,16 +108,24 @@ fn binding_is_a_policy_of_gateway_api() {
 }
 
 #[test]
-fn kubectl_explain_has_a_description_for_every_field_of_a_binding() {
+fn kubectl_explain_describes_every_field_without_noise() {
     fn check(path: &str, node: &Value) {
         let object = node.get("items").unwrap_or(node);
         for (name, field) in object["properties"].as_mapping().into_iter().flatten() {
             let path = format!("{path}.{}", name.as_str().unwrap());
-            assert!(field["description"].is_string(), "{path} has no description");
+            let text = field["description"].as_str().unwrap_or_default();
+            assert!(!text.is_empty(), "{path} has no description");
+            for noise in ["\n", "eeds feature level", "version 0.", "before 0.", "Auto-generated"] {
+                assert!(!text.replace("\n\n", " ").contains(noise), "{path} has {noise:?}: {text}");
+            }
+            assert!(field["enum"].as_sequence().is_none_or(|values| !values.contains(&Value::Null)), "{path}");
+            assert!(field.get("type").is_some() || text.contains("A quantity"), "{path} looks like an object");
             check(&path, field);
         }
     }
-    check("", &definition("quotabindings")["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
+    for plural in ["ratelimitclusters", "quotapolicies", "quotaoverrides", "quotabindings"] {
+        check(plural, &definition(plural)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
+    }
 }
 
 #[test]

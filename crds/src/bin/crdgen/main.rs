@@ -1,6 +1,7 @@
 //! Prints what is generated from the resources' Rust types: their definitions (CRDs) as YAML, ready for
 //! `kubectl apply -f -`, and two pages of the documentation.
 
+mod explain;
 mod pages;
 
 use std::env::args;
@@ -44,6 +45,7 @@ fn main() -> ExitCode {
 }
 
 fn yaml(definitions: &[CustomResourceDefinition]) -> Result<String, Box<dyn std::error::Error>> {
-    let documents: Result<Vec<_>, _> = definitions.iter().map(serde_yaml::to_string).collect();
+    let documents: Result<Vec<_>, _> =
+        definitions.iter().cloned().map(explain::readable).map(|it| serde_yaml::to_string(&it)).collect();
     Ok(documents?.join("---\n"))
 }
