@@ -10,6 +10,14 @@ image:
 # Secrets with credentials for the registry, as in [{name: registry}].
 imagePullSecrets: []
 
+nodeImage:
+  # The default of spec.image.repository for RateLimitClusters that are created from now on. Existing ones keep theirs.
+  # It is part of the CRD, so it needs crds.install. Empty for the image of this release.
+  repository: ""
+
+# Labels of the chart's objects and pods, except the CRDs. For those of a cluster, set its spec.inheritedMetadata.
+commonLabels: {}
+
 # Number of operators. One is active, elected by a lease. The others take over about 15 s after it fails. Limiters
 # decide requests without the operator.
 replicas: 1
@@ -29,6 +37,11 @@ crds:
   # uninstalled, and so do all objects of these kinds and an admission policy that refuses older CRDs. Set `false` if you
   # install them another way, from manifests/crds.
   install: true
+
+admissionWarnings:
+  # Whether kubectl prints a warning when a change of a QuotaPolicy takes accounts away from its clients. It refuses
+  # nothing. Not with watchNamespaces.
+  enabled: true
 
 serviceAccount:
   # `false` uses an existing one.

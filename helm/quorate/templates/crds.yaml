@@ -1,9 +1,18 @@
+{{- $nodeImage := (.Values.nodeImage).repository }}
+{{- if and $nodeImage (not .Values.crds.install) }}
+{{- fail "nodeImage.repository is a default in the CRD, so it has no effect with crds.install=false; set it where you render the CRDs, and remove it here" }}
+{{- end }}
 {{- if .Values.crds.install }}
 {{- $annotations := printf "metadata:\n  annotations:\n    helm.sh/resource-policy: keep\n    quorate.dev/version: %q" .Chart.AppVersion }}
 {{- /* Taken as text, since reading YAML would turn its large integers into floating point. */ -}}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
+{{- $definition := $.Files.Get $path }}
+{{- /* The API server stores a default in each object that it creates, so existing clusters keep their image. */ -}}
+{{- if $nodeImage }}
+{{- $definition = replace ": quorate/ratelimiter\n" (printf ": %q\n" $nodeImage) $definition }}
+{{- end }}
 ---
-{{ regexReplaceAllLiteral "(?m)^metadata:$" ($.Files.Get $path) $annotations }}
+{{ regexReplaceAllLiteral "(?m)^metadata:$" $definition $annotations }}
 {{- end }}
 ---
 # An older definition removes newer fields, such as spec.tls, from every resource at its next write. `helm rollback` applies
@@ -38,7 +47,8 @@ spec:
   - expression: variables.versions[0] >= variables.versions[1] || object.spec.versions == oldObject.spec.versions
     message: >-
       this definition is older than the installed one, and would remove fields from your resources. To return to an older
-      operator, run helm upgrade with its chart and --set crds.install=false
+      operator, keep the definitions: run `helm upgrade {{ .Release.Name }} OLDER-CHART --namespace {{ .Release.Namespace }}
+      --reset-values --set crds.install=false`, and pass your values for that version again
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

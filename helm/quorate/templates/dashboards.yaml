@@ -5,11 +5,7 @@ kind: ConfigMap
 metadata:
   name: {{ include "quorate.name" . }}-dashboards
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "quorate.labels" . | nindent 4 }}
-    {{- with .Values.metrics.dashboards.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "quorate.labelsWith" (list . .Values.metrics.dashboards.labels) | nindent 4 }}
 data:
   {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}
   quorate-{{ base $path }}: |-

@@ -5,11 +5,7 @@ kind: PodMonitor
 metadata:
   name: {{ include "quorate.name" . }}-limiters
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "quorate.labels" . | nindent 4 }}
-    {{- with .Values.metrics.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "quorate.labelsWith" (list . .Values.metrics.podMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: quorate, app.kubernetes.io/component: limiter}

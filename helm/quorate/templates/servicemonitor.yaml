@@ -4,11 +4,7 @@ kind: ServiceMonitor
 metadata:
   name: {{ include "quorate.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "quorate.labels" . | nindent 4 }}
-    {{- with .Values.metrics.serviceMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "quorate.labelsWith" (list . .Values.metrics.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}

@@ -15,6 +15,9 @@ rules:
 - apiGroups: [quorate.dev]
   resources: [ratelimitclusters, quotapolicies, quotaoverrides, quotabindings]
   verbs: [get, list, watch]
+- apiGroups: [quorate.dev]
+  resources: [ratelimitclusters/scale, ratelimitclusters/status, quotapolicies/status, quotaoverrides/status, quotabindings/status]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -40,4 +43,7 @@ rules:
 - apiGroups: [quorate.dev]
   resources: [ratelimitclusters]
   verbs: [create, update, patch, delete, deletecollection]
+- apiGroups: [quorate.dev]
+  resources: [ratelimitclusters/scale]
+  verbs: [update, patch]
 {{- end }}

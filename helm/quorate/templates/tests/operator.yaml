@@ -7,6 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator-test
     app.kubernetes.io/instance: {{ .Release.Name }}
+    {{- include "quorate.commonLabels" . | indent 4 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
