@@ -198,7 +198,7 @@ impl Sender {
     pub fn check_all_domains(&self) -> Result<(), Denied> {
         match self.0.as_ref().filter(|client| !client.domains.is_empty()) {
             Some(client) => Err(Denied::Forbidden(format!(
-                "{} has domains, so it reads only their accounts and events; use a token without domains",
+                "{} has domains, so it reads only their accounts, events and explanations; use a token without domains",
                 client.name
             ))),
             None => Ok(()),

@@ -21,7 +21,7 @@ const LINES_MAX: usize = 10_000;
 pub enum Role {
     /// Decide requests, and read the remaining quota.
     Decide,
-    /// Read the state: policies, members, who was denied, accounts. With domains, only the accounts and events of these.
+    /// Read the state: policies, members, who was denied, accounts. With domains, only their accounts, events and explanations.
     Read,
     /// Keep amounts for a while: reservations, concurrency, locks.
     Hold,

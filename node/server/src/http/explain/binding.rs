@@ -14,7 +14,6 @@ use crate::access::Sender;
 use crate::gateway_value::check_paths;
 use crate::http::answer::{HandlerResult, bad_request};
 use crate::http::check_json::bounded;
-use crate::http::guard::{Callers, refuse};
 use crate::http::{DECISION_DEADLINE, Doors, answer};
 use crate::template::{self, Claim, RequestHead};
 
@@ -28,7 +27,7 @@ const NAME_BYTES_MAX: usize = 253;
 pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question) -> Option<HandlerResult> {
     let at = question.entries.iter().position(|entry| entry.key == "binding" || entry.key == "route")?;
     let Entry { key, value } = &question.entries[at];
-    let is_key = is_used(&doors.node.rules(), question.domain(), key);
+    let is_key = sender.check_domain(question.domain()).is_ok() && is_used(&doors.node.rules(), question.domain(), key);
     if is_key && question.domain.is_some() {
         return None;
     }
@@ -40,12 +39,16 @@ pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question)
     let subject = if key == "route" { format!("binding for the route {value}") } else { format!("binding {value}") };
     let not_found = |code, text| Some(Ok(answer::error(StatusCode::NOT_FOUND, code, text)));
     match doors.node.limiter().binding(&wanted, DECISION_DEADLINE).await {
-        Ok(BindingLookup::Found(binding)) => {
+        Ok(BindingLookup::Found(binding)) if sender.check_domain(&binding.domain).is_ok() => {
             let given = question.entries[..at].iter().chain(&question.entries[at + 1..]).collect();
             let route = Some(value.as_str()).filter(|_| key == "route");
             Some(explain_found(doors, sender, question, &binding, &GivenValues { given, route }).await)
         }
         Ok(_) if is_key => None,
+        // The same answer whether or not another domain has it.
+        Ok(_) if sender.check_all_domains().is_err() => {
+            not_found(ErrorCode::UnknownBinding, format!("the domains of this token have no {subject}; check its name"))
+        }
         Ok(BindingLookup::Deleted) => not_found(
             ErrorCode::DeletedBinding,
             format!(
@@ -53,7 +56,7 @@ pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question)
              refused after a day; apply the binding again, or remove Quorate from the gateway's route"
             ),
         ),
-        Ok(BindingLookup::Unknown) => not_found(
+        Ok(_) => not_found(
             ErrorCode::UnknownBinding,
             format!(
                 "there is no {subject}, so nodes refuse the requests that a gateway sends for it; `kubectl get \
@@ -87,9 +90,6 @@ async fn explain_found(
     binding: &Binding,
     values: &GivenValues<'_>,
 ) -> HandlerResult {
-    if let Err(denied) = sender.check_domain(&binding.domain) {
-        return Ok(refuse(&denied, Callers::Clients));
-    }
     let (name, domain) = (policy_ref(&binding.name), binding.domain.clone());
     if question.domain.as_ref().is_some_and(|given| *given != domain) {
         return Err(bad_request(format!("domain: binding {name} has the domain {domain:?}; leave it out")));
@@ -110,7 +110,7 @@ async fn explain_found(
         .map_err(|too_long| bad_request(format!("binding {name} denies the request: {too_long}")))?;
     explain_request(doors, sender, request, |answer, rules| {
         answer.summary.extend(about_empty_values(&entries));
-        answer.binding = Some(describe(binding, &entries, rules));
+        answer.binding = Some(describe(binding, &entries, rules, sender));
     })
     .await
 }
@@ -127,7 +127,7 @@ fn about_empty_values(entries: &[KeyValue]) -> Option<String> {
     Some(format!(" This request has no value for {}; give a client's, as in {first}=VALUE.", keys.join(", ")))
 }
 
-fn describe(binding: &Binding, entries: &[KeyValue], rules: &Rules) -> ExplainedBinding {
+fn describe(binding: &Binding, entries: &[KeyValue], rules: &Rules, sender: &Sender) -> ExplainedBinding {
     let spec = BindingDocument::from(binding).spec;
     let keys = spec.keys.into_iter().zip(entries).map(|(key, (_, value))| ExplainedKey {
         key: key.key,
@@ -135,7 +135,8 @@ fn describe(binding: &Binding, entries: &[KeyValue], rules: &Rules) -> Explained
         name: key.name,
         value: value.to_string(),
     });
-    let warnings = binding_warnings(binding, rules.policies().map(|(.., policy)| policy));
+    let visible = rules.policies().map(|(.., policy)| policy).filter(|policy| sender.may_use(|it| it == policy.domain));
+    let warnings = binding_warnings(binding, visible);
     ExplainedBinding {
         name: policy_ref(&binding.name),
         routes: binding.route_names().map(|route| policy_ref(&route)).collect(),

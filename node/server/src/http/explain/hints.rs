@@ -45,13 +45,14 @@ pub(super) fn about_shared_counter(verdict: &Verdict) -> Option<String> {
 
 /// An id such as `dGVhbQ==` looks like a key with a value to programs that accept both. This notices if a policy would
 /// apply to the only entry of a request as a whole.
-pub(super) fn about_id_with_equals_sign(rules: &Rules, request: &Request) -> Option<String> {
+pub(super) fn about_id_with_equals_sign(rules: &Rules, request: &Request, sender: &Sender) -> Option<String> {
     let [Descriptor { entries, .. }] = &request.descriptors[..] else { return None };
     let [(key, value)] = &entries[..] else { return None };
     let id = format!("{key}={}", shown_value(&request.domain, key, value));
     let as_id = Request { domain: request.domain.clone(), ..Request::of_client(&id) };
     // A key that a policy counts by was meant as a key.
-    let is_key = rules.policies().any(|(.., policy)| policy.count_by.iter().any(|counted| counted == key));
+    let mut visible = rules.policies().filter(|(.., policy)| sender.may_use(|domain| domain == policy.domain));
+    let is_key = visible.any(|(.., policy)| policy.count_by.iter().any(|counted| counted == key));
     (!is_key && !rules.match_request(&as_id).charges.is_empty())
         .then(|| format!(" No policy counts by {key:?}; if {id:?} is the client's id, write client_id= before it."))
 }

@@ -3,12 +3,14 @@ use std::collections::BTreeSet;
 use axum::http::Method;
 use futures::future::join_all;
 use quorate_limits::{Algorithm, Policy};
+use quorate_node_network::security::Tokens;
 use quorate_node_replica::testing::{admits, exceeded, policy, shadow, verdict};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::access::Access;
 use crate::http::testing::{SingleNode, ask};
 
 async fn explained(alone: &SingleNode, query: &str) -> Value {
@@ -231,4 +233,51 @@ async fn template_is_quoted_and_reads_the_whole_path_of_a_binding() {
     let query = |bytes| format!("binding=default/b&path=/users/{}/export", "7".repeat(bytes));
     assert_eq!(explained(&alone, &query(2000)).await["policies"][0]["policy"], "default/exports");
     assert!(explained(&alone, &query(9000)).await["error"].to_string().contains("more than 8192 bytes"));
+}
+
+#[tokio::test]
+async fn token_with_a_domain_gets_answers_that_depend_on_no_other_domain() {
+    let alone = SingleNode::ready().await;
+    let tokens = Tokens::parse(&Tokens::line("team", "read", "secret", &["shop".to_owned()])).unwrap();
+    let access = Access::new(Some(tokio::sync::watch::channel(tokens.into()).1), true);
+    let with_token = |mut request: axum::extract::Request| async move {
+        request.headers_mut().insert("authorization", "Bearer secret".parse().unwrap());
+        request
+    };
+    let routes = alone.doors.data_routes(&access).layer(axum::middleware::map_request(with_token));
+    let fill = async |domain: &str, keys: &[&str]| {
+        for (number, key) in keys.iter().enumerate() {
+            let limits = json!([{"name": "day", "algorithm": "FixedWindow", "limit": 5, "window": "24h"}]);
+            put(&alone, &format!("{domain}{number}"), json!({"domain": domain, "countBy": [key], "limits": limits}))
+                .await;
+        }
+        let binding = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaBinding", "metadata": {"name": domain},
+            "spec": {"domain": domain, "keys": [{"key": "user", "from": "Path"}]},
+        });
+        let path = format!("/v1/bindings/default/{domain}");
+        assert_eq!(ask(&alone.admin, Method::PUT, &path, binding.to_string()).await.status, 200);
+    };
+    let answers = async || {
+        let mut answers = Vec::new();
+        for (query, status) in [
+            ("domain=shop&client_id=a", 200),
+            ("domain=shop&user=a", 200),
+            ("binding=default/shop&user=/a", 200),
+            ("domain=bank&client_id=a", 403),
+            ("binding=default/bank", 404),
+            ("domain=bank&route=default/r", 404),
+        ] {
+            let answer = ask(&routes, Method::GET, &format!("/v1/explain?{query}"), "").await;
+            let body = answer.json();
+            assert_eq!(answer.status, status, "{query}: {body}");
+            assert!(query.contains("bank") || !body.to_string().contains("bank"), "{query}: {body}");
+            answers.push(["summary", "error", "binding"].map(|field| body[field].clone()));
+        }
+        answers
+    };
+    fill("shop", &["client_id"]).await;
+    let before = answers().await;
+    fill("bank", &["client_id", "user", "route"]).await;
+    assert_eq!(answers().await, before);
 }
