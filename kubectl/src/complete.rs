@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn commands_flags_and_files_are_completed() {
         let complete = |line: &str| complete(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
-        assert_eq!(complete("re"), "reset\nrestart\nrestore\nrecover\nreport\n:4\n");
+        assert_eq!(complete("re"), "reset\nrestart\nreplace\nrestore\nrecover\nreport\n:4\n");
         assert_eq!(complete("-n shop res"), "reset\nrestart\nrestore\n:4\n");
         assert!(!complete("").contains("__complete"));
         assert_eq!(complete("check "), ":4\n", "it takes no cluster");

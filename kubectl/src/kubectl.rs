@@ -6,6 +6,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::rc::Rc;
 use std::time::Duration;
 
+use quorate_crds::Reason;
 use quorate_crds::cluster::{ANY_CLUSTER, CLUSTER_LABEL, CONTAINER};
 use serde_json::Value;
 
@@ -15,6 +16,9 @@ use crate::progress::{self, Progress};
 pub const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
 /// The objects that an operator has created.
 pub const MANAGED: &str = "app.kubernetes.io/managed-by=quorate-operator";
+/// The name of a claim is this and the name of its pod.
+pub const CLAIM_PREFIX: &str = "data-";
+pub const NO_PODS: &str = "has no pods in this namespace";
 
 /// How often a command that waits reads the objects again.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -305,9 +309,12 @@ pub fn cannot_run(error: std::io::Error) -> String {
 }
 
 pub fn no_pods(cluster: &str) -> String {
-    format!(
-        "RateLimitCluster {cluster} has no pods in this namespace; check its name, or name another namespace with -n"
-    )
+    format!("RateLimitCluster {cluster} {NO_PODS}; check its name, or name another namespace with -n")
+}
+
+/// Whether `kubectl` has failed because the user may not read pods, or run commands in them.
+pub fn are_pods_forbidden(error: &str) -> bool {
+    error.contains("is forbidden") && error.contains("resource \"pods")
 }
 
 /// Whether `kubectl` has failed because the definition of a kind is not installed.
@@ -322,6 +329,23 @@ pub fn name(object: &Value) -> &str {
 /// Text that others may have written, without the characters that a terminal would obey.
 pub fn printable(text: &str) -> String {
     text.replace(|c: char| c.is_control() && c != '\n', "\u{fffd}")
+}
+
+pub fn is_terminating(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// Whether the status of a resource describes its current spec.
+pub fn is_current(object: &Value) -> bool {
+    object["status"]["observedGeneration"].is_number()
+        && object["status"]["observedGeneration"] == object["metadata"]["generation"]
+}
+
+/// The operator's message, if it changes no pod of this cluster until somebody acts.
+pub fn why_operator_holds(cluster: &Value) -> Option<&str> {
+    let blocking = [Reason::Paused, Reason::UnknownField, Reason::NotOurs, Reason::InvalidSpec, Reason::NotManaged];
+    let progressing = condition(cluster, "Progressing")?;
+    progressing["message"].as_str().filter(|_| blocking.iter().any(|reason| progressing["reason"] == reason.as_str()))
 }
 
 /// Whether a pod is ready.

@@ -14,11 +14,13 @@ mod explain;
 mod hashed;
 mod kubectl;
 mod progress;
+mod replace;
 mod report;
 mod reset;
 mod restore;
 mod retained;
 mod survivors;
+mod tenants;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -81,11 +83,15 @@ enum Command {
         /// The new leader; any voter that has caught up if not given
         pod: Option<String>,
     },
-    /// Replace all pods of a cluster, one at a time
+    /// Restart all pods of a cluster, one at a time. They keep their volumes
     Restart {
         /// The name of the RateLimitCluster
         cluster: String,
     },
+    /// Replace one member and its volume, for example after its machine has died. The new member gets the data from the others
+    ///
+    /// See docs/guides/replace-members.md.
+    Replace(replace::ReplaceArgs),
     /// Save the state of a cluster in a file, and verify it. The file is a secret
     ///
     /// See docs/guides/backup.md#save-a-backup-in-a-file.
@@ -166,6 +172,9 @@ fn main() -> ExitCode {
             if error.contains("(NotFound): ratelimitclusters") {
                 eprintln!("name its namespace with -n; see: kubectl get ratelimitclusters --all-namespaces");
             }
+            if let Some(hint) = tenants::hint(&command, &error) {
+                eprintln!("{hint}");
+            }
             ExitCode::FAILURE
         }
     }
@@ -200,6 +209,7 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
             kubectl.text(&["patch", "ratelimitcluster", cluster, "--type=merge", "--patch", &patch])?;
             println!("the operator replaces the pods one at a time; watch it with: kubectl quorate status {cluster}");
         }
+        Command::Replace(args) => replace::run(kubectl, args)?,
         Command::Backup { cluster, output, stale } => {
             let pod = survivors::source_of_backup(kubectl, cluster, *stale)?;
             let saved = backup_file::save(kubectl, &pod, *stale, output)?;
@@ -251,7 +261,11 @@ fn status(cluster: &Value) -> String {
     }
     let restore = &status["restore"];
     match (restore["from"].as_str(), restore["completed"] == true, restore["noBackup"] == true) {
-        (Some(from), true, _) => lines.push(format!("  restored from {from}; later use was lost")),
+        (Some(from), true, _) => {
+            let file = restore["file"].as_str().unwrap_or(from);
+            let time = restore["backupTime"].as_str().map(|time| format!(", saved at {time}")).unwrap_or_default();
+            lines.push(format!("  restored from {file}{time}; later use was lost"));
+        }
         (Some(from), _, true) => lines.push(format!("  started empty, because {from} had no backup")),
         _ => {}
     }

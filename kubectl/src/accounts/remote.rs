@@ -6,7 +6,7 @@
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::process::{ExitCode, Stdio};
 
-use crate::kubectl::{Kubectl, cannot_run, is_ready, name, no_pods, pods_of, printable};
+use crate::kubectl::{Kubectl, are_pods_forbidden, cannot_run, is_ready, name, no_pods, pods_of, printable};
 
 /// The exit code of the program for an invalid command.
 const INVALID: u8 = 2;
@@ -60,7 +60,10 @@ impl Pod {
             let _ = child.kill();
         }
         let (status, (has_printed, mark)) = (child.wait().map_err(cannot_run)?, copied?);
-        let Messages { is_explained, is_unknown, unknown_flag } = messages.join().unwrap_or_default();
+        let Messages { is_explained, is_unknown, unknown_flag, forbidden } = messages.join().unwrap_or_default();
+        if let Some(error) = forbidden {
+            return Err(error);
+        }
         if is_unknown {
             return Err(format!("{} runs a version without this command; it needs 0.4 or later", self.name));
         }
@@ -98,6 +101,8 @@ struct Messages {
     /// Whether the program lacks the command.
     is_unknown: bool,
     unknown_flag: Option<String>,
+    /// The error of `kubectl`, if the user may not run commands in the pod.
+    forbidden: Option<String>,
 }
 
 /// Passes on progress, warnings and errors.
@@ -105,6 +110,10 @@ fn pass_messages(from: impl Read) -> Messages {
     let mut messages = Messages::default();
     for line in BufReader::new(from).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
+        if are_pods_forbidden(&line) {
+            messages.forbidden = Some(line.into_owned());
+            continue;
+        }
         messages.is_explained |= line.starts_with("ratelimiter: ");
         messages.is_unknown |= line.starts_with("error: unrecognized subcommand");
         if let Some((flag, _)) = line.strip_prefix("error: unexpected argument '").and_then(|it| it.split_once('\'')) {

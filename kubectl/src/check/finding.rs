@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_crds::cluster::CLUSTER_LABEL;
 use serde_json::Value;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,4 +64,26 @@ pub fn failures(findings: &[Finding]) -> Option<String> {
 pub fn name(object: &Value) -> String {
     let [namespace, name] = ["namespace", "name"].map(|field| object["metadata"][field].as_str().unwrap_or_default());
     if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
+}
+
+/// An object as the arguments of a `kubectl` command.
+pub fn arguments(object: &Value) -> String {
+    let [namespace, name] = ["namespace", "name"].map(|field| object["metadata"][field].as_str().unwrap_or_default());
+    format!("-n {namespace} {name}")
+}
+
+/// The cluster of a pod or claim, as a finding names it.
+pub fn cluster_of(object: &Value) -> String {
+    let metadata = &object["metadata"];
+    [&metadata["namespace"], &metadata["labels"][CLUSTER_LABEL]].map(|part| part.as_str().unwrap_or_default()).join("/")
+}
+
+/// The cluster of a pod or claim, as the arguments of a command.
+pub fn cluster_arguments(object: &Value) -> String {
+    format!("-n {}", cluster_of(object).replace('/', " "))
+}
+
+/// The command that replaces the member of this pod.
+pub fn replace_command(pod: &Value) -> String {
+    format!("kubectl quorate replace {} {}", cluster_arguments(pod), crate::kubectl::name(pod))
 }

@@ -2,8 +2,10 @@
 //! each mistake is a test.
 
 mod backups;
+mod claims;
 mod filter_order;
 mod finding;
+mod pods;
 mod rules;
 mod surroundings;
 mod warnings;
@@ -56,7 +58,7 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
     snapshot.overrides = list(kubectl, "quotaoverrides", "");
     snapshot.pods = list(kubectl, "pods", ANY_CLUSTER);
     snapshot.claims = list(kubectl, "persistentvolumeclaims", ANY_CLUSTER);
-    if snapshot.claims.iter().flatten().any(rules::is_pending) {
+    if snapshot.claims.iter().flatten().any(claims::is_pending) {
         snapshot.storage_classes = list(kubectl, "storageclasses", "");
     }
     snapshot.bindings =

@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kube::CustomResourceExt as _;
-use quorate_crds::cluster::CONTAINER;
 use quorate_crds::{QuotaBinding, Reason, StatusWarning, WarningReason};
 use serde_json::Value;
 
 use super::backups::backups;
+use super::claims::claim;
 use super::finding::{Finding, Level, name};
-use super::surroundings::{memory, meshes, shared_nodes};
+use super::pods::pod;
+use super::surroundings::{memory, meshes, missing_requests, shared_nodes};
 use super::warnings::warnings;
-use crate::kubectl::{condition, has_condition, is_undefined_kind, printable};
+use crate::kubectl::{condition, has_condition, is_current, is_undefined_kind, printable};
 
 /// The first minor version whose API server evaluates all rules of the resource definitions.
 const MINOR_MIN: u32 = 31;
@@ -68,14 +69,16 @@ pub fn installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
     for cluster in snapshot.clusters.iter().flatten() {
         findings.extend(self::cluster(cluster));
         findings.extend(memory(cluster));
+        findings.extend(missing_requests(cluster));
         findings.extend(backups(cluster, k8s_openapi::jiff::Timestamp::now()));
     }
     let pods = snapshot.pods.as_deref().unwrap_or_default();
     findings.extend(pods.iter().filter_map(pod));
     findings.extend(shared_nodes(pods));
     findings.extend(meshes(pods));
-    let pending = snapshot.claims.iter().flatten().filter(|claim| is_pending(claim));
-    findings.extend(pending.map(|claim| pending_claim(claim, snapshot.storage_classes.as_deref())));
+    let clusters = snapshot.clusters.as_deref().unwrap_or_default();
+    let classes = snapshot.storage_classes.as_deref();
+    findings.extend(snapshot.claims.iter().flatten().filter_map(|it| claim(it, clusters, classes)));
     let policies = snapshot.policies.as_deref().unwrap_or_default();
     let problems: Vec<_> = policies.iter().filter_map(|policy| Some(not_in_force("QuotaPolicy", policy)?.1)).collect();
     if problems.is_empty() && !policies.is_empty() {
@@ -104,12 +107,6 @@ fn unreadable(snapshot: &InstallationSnapshot) -> impl Iterator<Item = Finding> 
         };
         Finding { level: Level::Unknown, what: format!("{kind} were not checked: {error}"), remedy }
     })
-}
-
-/// An object as the arguments of a `kubectl` command.
-fn arguments(object: &Value) -> String {
-    let [namespace, name] = ["namespace", "name"].map(|field| object["metadata"][field].as_str().unwrap_or_default());
-    format!("-n {namespace} {name}")
 }
 
 fn version(version: &Value) -> Finding {
@@ -219,6 +216,8 @@ fn message(kind: &str, object: &Value, condition: &Value) -> Finding {
     let own_name = object["metadata"]["name"].as_str().unwrap_or_default();
     let unknown = || "docs/reference/conditions.md explains the reason".to_owned();
     let remedy = known.map_or_else(unknown, |reason| reason.remedy_for(own_name));
+    // Only the operator knows the pod, and whether it can be replaced. Its message says what to do then.
+    let remedy = if remedy.contains(" POD") { String::new() } else { remedy };
     // The operator's message may begin with the name and end with the remedy.
     let message = message.trim_start_matches(&format!("{own_name}: ")).trim_end_matches(&remedy);
     Finding::problem(printable(&format!("{kind} {}: {}", name(object), message.trim_end_matches(['.', ' ']))), remedy)
@@ -228,11 +227,6 @@ fn message(kind: &str, object: &Value, condition: &Value) -> Finding {
 fn unmanaged(kind: &str, object: &Value) -> Finding {
     let what = format!("{kind} {}: no operator has processed it", name(object));
     Finding::problem(what, "check that an operator is running, and that it watches this namespace (watchNamespaces)")
-}
-
-fn is_current(object: &Value) -> bool {
-    object["status"]["observedGeneration"].is_number()
-        && object["status"]["observedGeneration"] == object["metadata"]["generation"]
 }
 
 fn cluster(cluster: &Value) -> Vec<Finding> {
@@ -247,6 +241,8 @@ fn cluster(cluster: &Value) -> Vec<Finding> {
         Some(condition) => findings.push(message(kind, cluster, condition)),
         None => findings.push(Finding::fine(format!("{kind} {} is serving", name(cluster)))),
     }
+    let in_one_zone = has_problem("Degraded", "False").filter(|it| it["reason"] == Reason::MajorityInOneZone.as_str());
+    findings.extend(in_one_zone.map(|condition| Finding { level: Level::Advice, ..message(kind, cluster, condition) }));
     let no_certificate = condition(cluster, "Encrypted").filter(|it| it["reason"] == Reason::NoCertificate.as_str());
     findings.extend(no_certificate.map(|condition| message(kind, cluster, condition)));
     if let Some(clocks) = has_problem("ClocksSynchronized", "False") {
@@ -405,56 +401,6 @@ fn overrides(overrides: &[Value]) -> Vec<Finding> {
         );
     }
     findings
-}
-
-fn pod(pod: &Value) -> Option<Finding> {
-    let name = name(pod);
-    if let Some(scheduled) = condition(pod, "PodScheduled").filter(|condition| condition["status"] == "False") {
-        let why = scheduled["message"].as_str().unwrap_or_default();
-        let remedy = if why.contains("PersistentVolumeClaim") {
-            "fix the problem of its claim first"
-        } else if why.contains("persistent volumes to bind") {
-            "provide a volume, or correct spec.storage of the cluster"
-        } else {
-            "add nodes, or change spec.placement and spec.resources of the cluster"
-        };
-        return Some(Finding::problem(format!("pod {name} has no node: {why}"), remedy));
-    }
-    // A sidecar can come first.
-    let containers = pod["status"]["containerStatuses"].as_array()?;
-    let container = containers.iter().find(|container| container["name"] == CONTAINER).or(containers.first())?;
-    let waiting = &container["state"]["waiting"];
-    let why = waiting["message"].as_str().unwrap_or_default();
-    match waiting["reason"].as_str()? {
-        "ImagePullBackOff" | "ErrImagePull" | "ErrImageNeverPull" | "InvalidImageName" => Some(Finding::problem(
-            format!("pod {name} does not get its image: {why}"),
-            "check spec.version and spec.image of the cluster, and whether the nodes reach the registry",
-        )),
-        "CrashLoopBackOff" => {
-            let remedy = format!("read why: kubectl logs --previous {}", arguments(pod));
-            Some(Finding::problem(format!("pod {name} fails again and again"), remedy))
-        }
-        _ => None,
-    }
-}
-
-/// Whether a claim has no volume yet.
-pub fn is_pending(claim: &Value) -> bool {
-    claim["status"]["phase"] == "Pending"
-}
-
-fn pending_claim(claim: &Value, classes: Option<&[Value]>) -> Finding {
-    let is_missing = |class: &&str| classes.is_some_and(|classes| classes.iter().all(|known| name(known) != *class));
-    match claim["spec"]["storageClassName"].as_str().filter(is_missing) {
-        Some(class) => Finding::problem(
-            format!("claim {} needs the StorageClass {class}, which does not exist", name(claim)),
-            "create the StorageClass, or correct spec.storage.storageClassName",
-        ),
-        None => Finding::problem(
-            format!("claim {} has no volume yet", name(claim)),
-            format!("see: kubectl describe pvc {}", arguments(claim)),
-        ),
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use quorate_crds::Reason;
 use quorate_crds::quantity::Quantity;
 use serde_json::Value;
 
-use super::finding::{Finding, name};
+use super::finding::{Finding, cluster_of, name, replace_command};
 use crate::kubectl::condition;
 
 /// A service mesh that sends all traffic to one port, which the operator's `NetworkPolicy` blocks.
@@ -34,30 +34,28 @@ const MESHES: [Mesh; 2] = [
     },
 ];
 
-/// The cluster of a pod, as a finding names it.
-fn cluster_of(pod: &Value) -> String {
-    let metadata = &pod["metadata"];
-    let parts = [&metadata["namespace"], &metadata["labels"]["app.kubernetes.io/instance"]];
-    parts.map(|part| part.as_str().unwrap_or_default()).join("/")
-}
-
 /// Pods of one cluster that a single lost node would stop together.
 pub fn shared_nodes(pods: &[Value]) -> Vec<Finding> {
-    let mut by_node: BTreeMap<(String, &str), Vec<String>> = BTreeMap::new();
+    let mut by_node: BTreeMap<(String, &str), Vec<&Value>> = BTreeMap::new();
     for pod in pods {
         if let Some(node) = pod["spec"]["nodeName"].as_str() {
-            by_node.entry((cluster_of(pod), node)).or_default().push(name(pod));
+            by_node.entry((cluster_of(pod), node)).or_default().push(pod);
         }
     }
-    let shared = by_node.into_iter().filter(|(_, pods)| pods.len() > 1);
-    let finding = |((_, node), pods): ((String, &str), Vec<String>)| {
-        Finding::advice(
-            format!("{} run on the same node {node}", pods.join(" and ")),
-            "add nodes, then restart one pod. With the cluster autoscaler, set spec.placement.spread to Required: \
-             docs/guides/kubernetes.md#place-the-pods",
-        )
-    };
-    shared.map(finding).collect()
+    let mut findings = Vec::new();
+    for ((_, node), pods) in by_node {
+        let [_, .., last] = pods[..] else { continue };
+        let names: Vec<_> = pods.into_iter().map(name).collect();
+        findings.push(Finding::advice(
+            format!("{} run on the same node {node}", names.join(" and ")),
+            format!(
+                "add nodes, then run: {}\nWith the cluster autoscaler, set spec.placement.spread to Required: \
+                 docs/guides/kubernetes.md#place-the-pods",
+                replace_command(last)
+            ),
+        ));
+    }
+    findings
 }
 
 /// Only advice, because the network plugin may not enforce network policies.
@@ -79,7 +77,28 @@ pub fn meshes(pods: &[Value]) -> Vec<Finding> {
     pods.iter().filter_map(mesh_of).collect::<BTreeMap<_, _>>().into_iter().map(finding).collect()
 }
 
-/// The operator reports only a limit that is too small for a `countersMax` in the spec.
+/// Any `resources` replace all default requests. Kubernetes takes a missing request from the limit.
+pub fn missing_requests(cluster: &Value) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (field, pointer) in [("spec.resources", "/spec/resources"), ("spec.backup.resources", "/spec/backup/resources")]
+    {
+        let Some(resources) = cluster.pointer(pointer).filter(|it| it.is_object()) else { continue };
+        for (resource, danger) in [("memory", "are evicted first"), ("cpu", "can starve")] {
+            if resources["requests"][resource].is_null() && resources["limits"][resource].is_null() {
+                findings.push(Finding::advice(
+                    format!(
+                        "RateLimitCluster {} has no {resource} request in {field}, so its pods {danger} on a busy node",
+                        name(cluster)
+                    ),
+                    format!("set {field}.requests.{resource}; the default applies only without {field}"),
+                ));
+            }
+        }
+    }
+    findings
+}
+
+/// The operator reports no request that is too small, and a limit only if it has nothing more urgent to report.
 pub fn memory(cluster: &Value) -> Option<Finding> {
     if condition(cluster, "Degraded").is_some_and(|it| it["reason"] == Reason::MemoryTooSmall.as_str()) {
         return None;

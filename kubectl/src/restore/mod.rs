@@ -11,12 +11,11 @@ use std::io::{IsTerminal as _, stdin};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quorate_crds::Reason;
 use quorate_crds::cluster_backup::{RESTORE_ANNOTATION, RestorePhase, RestoreRequest};
 use serde_json::{Value, json};
 
 use crate::backup_file::{self, fingerprint};
-use crate::kubectl::{Direction, Kubectl, has_condition, name, printable};
+use crate::kubectl::{Direction, Kubectl, has_condition, name, printable, why_operator_holds};
 use crate::survivors::{self, NoPosition, Survey};
 use steps::{ClusterSnapshot, Step, if_machine_is_dead};
 
@@ -43,7 +42,7 @@ pub struct RestoreArgs {
     timeout: Duration,
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     let duration = text.parse::<quorate_crds::Duration>().map_err(|error| error.to_string())?;
     Ok(Duration::from_nanos(duration.as_nanos()))
 }
@@ -154,9 +153,8 @@ impl Restore<'_> {
              {loss}\nLocks and slots pause after the start, because their holders are unknown.\n",
             snapshot.cluster["spec"]["replicas"]
         );
-        let blocking = [Reason::Paused, Reason::UnknownField, Reason::NotOurs, Reason::InvalidSpec, Reason::NotManaged];
-        if blocking.map(Reason::as_str).contains(&snapshot.progressing("reason")) {
-            return Err(format!("the operator would not stop the pods: {}", snapshot.progressing("message")));
+        if let Some(why) = why_operator_holds(&snapshot.cluster) {
+            return Err(format!("the operator would not stop the pods: {why}"));
         }
         for kind in ["persistentvolumeclaims", "configmaps"] {
             let allowed = self.kubectl.text(&["auth", "can-i", "delete", kind]);

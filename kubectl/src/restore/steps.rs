@@ -6,7 +6,7 @@ use quorate_crds::Reason;
 use quorate_crds::cluster_backup::{RESTORE_ANNOTATION, RestorePhase, RestoreRequest};
 use serde_json::Value;
 
-use crate::kubectl::{Kubectl, condition, name, pods_of};
+use crate::kubectl::{Kubectl, condition, is_terminating, name, pods_of};
 
 /// A `RateLimitCluster`, and its `StatefulSet`, pods, claims and bootstrap record.
 pub struct ClusterSnapshot {
@@ -120,10 +120,6 @@ pub fn if_machine_is_dead(cluster: &Value, pod: &str) -> String {
 fn is_overdue(pod: &Value) -> bool {
     let deadline = pod["metadata"]["deletionTimestamp"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
     deadline.is_some_and(|deadline| deadline < Timestamp::now())
-}
-
-fn is_terminating(object: &Value) -> bool {
-    !object["metadata"]["deletionTimestamp"].is_null()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Each test breaks one thing in an installation that is fine.
 
+use quorate_crds::cluster::CONTAINER;
 use serde_json::json;
 
 use super::*;
@@ -159,7 +160,7 @@ fn name_and_remedy_in_the_message_of_a_condition_are_printed_once() {
 type Change = fn(&mut InstallationSnapshot);
 
 /// A change, and what is found: how bad it is, a part of the text, and a part of the remedy.
-const MISTAKES: [(Change, Level, &str, &str); 38] = [
+const MISTAKES: [(Change, Level, &str, &str); 45] = [
     (|s| s.version["serverVersion"]["minor"] = "27+".into(), Level::Problem, "is too old", "upgrade it"),
     (|s| s.can_install = false, Level::Problem, "may not create", "administrator"),
     (|s| s.nodes.as_mut().unwrap().truncate(2), Level::Advice, "only 2 of the nodes", "3 nodes"),
@@ -207,6 +208,54 @@ const MISTAKES: [(Change, Level, &str, &str); 38] = [
         Level::Problem,
         "shop/edge: because of DiskLost",
         "The replacement starts",
+    ),
+    (
+        |s| first(&mut s.clusters)["spec"]["resources"] = json!({"requests": {"cpu": 1}}),
+        Level::Advice,
+        "has no memory request",
+        "set spec.resources.requests.memory",
+    ),
+    (
+        |s| first(&mut s.clusters)["spec"]["resources"] = json!({"limits": {"memory": "1Gi"}}),
+        Level::Advice,
+        "has no cpu request",
+        "set spec.resources.requests.cpu",
+    ),
+    (
+        |s| {
+            first(&mut s.pods)["status"]["conditions"] =
+                json!([condition_of("Ready", "False", ""), condition_of("ContainersReady", "True", "")]);
+        },
+        Level::Problem,
+        "on node node-0, which does not respond",
+        "kubectl quorate replace -n shop edge edge-0",
+    ),
+    (
+        |s| {
+            first(&mut s.pods)["metadata"]["deletionTimestamp"] = "2020-01-01T00:00:00Z".into();
+            first(&mut s.pods)["status"]["phase"] = "Running".into();
+        },
+        Level::Problem,
+        "on node node-0, which does not respond",
+        "bring the node back",
+    ),
+    (
+        |s| first(&mut s.claims)["metadata"]["deletionTimestamp"] = "2020-01-01T00:00:00Z".into(),
+        Level::Problem,
+        "loses its data when pod edge-0 stops",
+        "back up now",
+    ),
+    (
+        |s| *first(&mut s.claims) = json!({"metadata": metadata("data-edge-3"), "status": {"phase": "Pending"}}),
+        Level::Advice,
+        "no pod needs it",
+        "kubectl delete pvc -n shop data-edge-3",
+    ),
+    (
+        |s| first(&mut s.clusters)["spec"]["storage"] = json!({"storageClassName": "fast"}),
+        Level::Advice,
+        "does not have the StorageClass fast",
+        "kubectl quorate replace -n shop edge edge-0",
     ),
     (|s| first(&mut s.clusters)["spec"]["paused"] = true.into(), Level::Advice, "is paused", "spec.paused"),
     (|s| first(&mut s.clusters)["spec"]["replicas"] = 1.into(), Level::Advice, "fewer than 3 pods", "spec.replicas"),
@@ -511,6 +560,7 @@ fn memory_below_the_need_is_reported_once() {
         let found = found(|s| {
             let cluster = first(&mut s.clusters);
             cluster["spec"]["resources"] = resources;
+            cluster["spec"]["resources"]["requests"]["cpu"] = 1.into();
             cluster["status"]["capacity"] = json!({"memoryNeeded": "981Mi"});
             let reason = if degraded == "True" { "MemoryTooSmall" } else { "AsWanted" };
             cluster["status"]["conditions"][1] = condition_of("Degraded", degraded, reason);
