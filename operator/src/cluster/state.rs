@@ -230,7 +230,7 @@ impl ClusterState {
             stuck_pod: None,
             unready_pod: None,
             lacked_redundancy: status.conditions.iter().any(|it| {
-                it.type_ == ConditionType::Degraded.as_str() && it.status == "True" && may_lack_redundancy(&it.reason)
+                it.type_ == ConditionType::Degraded.as_str() && it.status != "False" && may_lack_redundancy(&it.reason)
             }),
             machines: observation.machines.clone(),
             knows_leader: observation.answers.iter().any(|(_, answer)| answer.leader.is_some()),

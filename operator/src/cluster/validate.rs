@@ -35,6 +35,12 @@ impl DesiredCluster {
         !was_bootstrapped && self.spec.restore.as_ref().is_some_and(|restore| restore.optional == Some(true))
     }
 
+    /// Whether `spec.replaceMembers` names this pod with this claim.
+    pub fn replaces(&self, ordinal: usize, claim_uid: &str) -> bool {
+        let name = self.names.pod(ordinal);
+        self.spec.replace_members.iter().any(|request| request.pod == name && request.claim_uid == claim_uid)
+    }
+
     pub fn key(&self) -> ClusterKey {
         ClusterKey { namespace: self.namespace.clone(), name: self.names.cluster() }
     }

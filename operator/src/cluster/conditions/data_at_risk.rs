@@ -64,10 +64,12 @@ impl Evaluation<'_> {
         self.desired.restore_request.as_ref().is_some_and(|request| request.phase == RestorePhase::Stop)
     }
 
-    /// Describes all pods that have an [`Obstacle`], with the remedy for the first.
+    /// Describes all pods that have an [`Obstacle`], with the remedy for the first that nobody has asked to replace.
     pub(super) fn obstacle(&self) -> Option<Problem> {
         let blocked = || self.state.pods.iter().filter_map(|(ordinal, pod)| Some((*ordinal, pod.obstacle?)));
-        let (ordinal, obstacle) = blocked().next()?;
+        let is_requested =
+            |pod: usize| self.state.claims.get(&pod).is_some_and(|it| self.desired.replaces(pod, &it.uid));
+        let (ordinal, obstacle) = blocked().min_by_key(|(ordinal, _)| is_requested(*ordinal))?;
         let described = blocked().map(|(ordinal, obstacle)| self.describe(ordinal, obstacle));
         // The remedy may work only once another pod has started.
         let all: Vec<_> = described.chain(self.state.stuck_pod.clone()).collect();
@@ -123,7 +125,17 @@ impl Evaluation<'_> {
             Quorum::Lost => format!("If the volume is lost, run `kubectl quorate recover {cluster}`."),
             Quorum::NoLeader => "The member can be replaced once there is a leader.".to_owned(),
             Quorum::NotBootstrapped | Quorum::Unknown => {
-                format!("If no volume with the data is left, run `kubectl quorate restore {cluster} -f FILE`.")
+                match self.state.claims.keys().rfind(|claim| self.is_marked(**claim) && self.plan.pods <= Some(**claim))
+                {
+                    Some(last) => format!(
+                        "Claims without a pod may have the data too. To find out, run \
+                         `kubectl scale ratelimitcluster {cluster} --replicas {}`.",
+                        last + 1
+                    ),
+                    None => {
+                        format!("If no volume with the data is left, run `kubectl quorate restore {cluster} -f FILE`.")
+                    }
+                }
             }
         })
     }

@@ -7,7 +7,7 @@ use quorate_crds::conditions::Finding;
 
 use super::{Evaluation, Problem, Progress, Quorum, message};
 
-/// Whether a member may be missing while `Degraded` is `True` with this reason. The other reasons have a lower rank than
+/// Whether a member may be missing while `Degraded` is `True` or `Unknown` with this reason. The other reasons have a lower rank than
 /// a missing member.
 pub fn may_lack_redundancy(reason: &str) -> bool {
     use Reason::{MajorityInOneZone, MajorityOnOneNode, MemoryTooSmall, VolumeNotExpandable, VolumeTooSmall};

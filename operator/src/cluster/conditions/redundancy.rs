@@ -40,9 +40,10 @@ impl Evaluation<'_> {
         let voters = self.state.membership.as_ref()?.voters().count();
         let desired = voters_of(self.desired.replicas);
         // A replacement is no excuse: it leaves fewer voters than there were.
+        let was_replacing = matches!(self.state.operation, Some(InFlight::ReplaceMember(_)));
         let is_growing = self.plan.operation == Some(InFlight::ScaleUp);
         let is_about_to_grow = self.plan.reason == Reason::Tidying && self.state.replicas < Some(self.desired.replicas);
-        if voters >= desired || self.may_excuse() && (is_growing || is_about_to_grow) {
+        if voters >= desired || self.may_excuse() && !was_replacing && (is_growing || is_about_to_grow) {
             return None;
         }
         Some(self.problem(Reason::TooFewVoters, format!("the cluster has {voters} of {desired} voters")))

@@ -27,7 +27,8 @@ pub fn observed(desired: &DesiredCluster, state: &ClusterState) -> Option<Observ
         differs && (is_new_class || before.outdated_claims.contains(&claim.uid))
     };
     // Until the template has the class, it may still produce claims that have to be listed.
-    let has_template = state.claim_template.as_ref().is_some_and(|template| template.class == *class);
+    // A missing `StatefulSet` is created with the class right after this status is written.
+    let has_template = state.claim_template.as_ref().is_none_or(|template| template.class == *class);
 
     let is_new_restart = restarted_at.is_some() && restarted_at != before.restarted_at;
     let is_pod_outdated = |pod: &&PodState| {

@@ -55,9 +55,7 @@ impl ClusterPlanner<'_> {
     }
 
     fn is_requested(&self, ordinal: usize) -> bool {
-        let Some(claim) = self.state.claims.get(&ordinal) else { return false };
-        let name = self.desired.names.pod(ordinal);
-        self.desired.spec.replace_members.iter().any(|request| request.pod == name && request.claim_uid == claim.uid)
+        self.state.claims.get(&ordinal).is_some_and(|claim| self.desired.replaces(ordinal, &claim.uid))
     }
 
     /// The deletion of a claim cannot be taken back, so the replacement continues without its request.
@@ -152,9 +150,13 @@ impl ClusterPlanner<'_> {
             let what = format!("enough healthy members to replace {name}{}", cause.unwrap_or_default());
             return Some(Plan { step: self.delete_stuck_pod(), ..plan.waiting(Reason::WaitingForQuorum, what) });
         }
+        let deleted = (0..self.pods()).find(|other| self.is_claim_deleted(*other) && !self.is_claim_deleted(ordinal));
         // A repair is urgent. A healthy member is given up only while nothing else is wrong.
         if !self.is_healthy(ordinal) {
-            return None;
+            // A member that only restarts may have the last copy that outlives its pod.
+            let is_requested = self.is_requested(ordinal);
+            let has_copy = self.members_of_pod(ordinal).any(|it| !it.leaving && (it.reachable || !is_requested));
+            return deleted.filter(|_| has_copy).map(|other| self.wait_for_lasting_claim(other));
         }
         if let Some(other) = unhealthy {
             return Some(self.wait_for_pod(plan, other));
@@ -163,7 +165,6 @@ impl ClusterPlanner<'_> {
         if let Some(member) = self.state.members().find(|member| !member.healthy() || is_surplus(&member.name)) {
             return Some(plan.waiting(Reason::WaitingForMembers, format!("the old member {} to leave", member.name)));
         }
-        let deleted = (0..self.pods()).find(|other| self.is_claim_deleted(*other) && !self.is_claim_deleted(ordinal));
         deleted.map(|other| self.wait_for_lasting_claim(other)).or_else(|| self.wait_for_voters(plan))
     }
 
@@ -177,8 +178,14 @@ impl ClusterPlanner<'_> {
         if self.members_of_pod(ordinal).next().is_none() {
             return true;
         }
+        // No quorum needs a dead learner, and two of them would wait for each other.
+        let is_dead_learner = self.members_of_pod(ordinal).all(|member| !member.voter && !member.reachable);
+        let has_other = (0..self.pods()).any(|pod| pod != ordinal && self.members_of_pod(pod).any(|it| !it.leaving));
+        if is_dead_learner && has_other && self.is_requested(ordinal) {
+            return true;
+        }
         // A member that is leaving may be unable to until a dead one is gone, so it counts in that case.
-        let is_dead = self.is_requested(ordinal) && self.members_of_pod(ordinal).all(|member| !member.reachable);
+        let is_dead = self.is_requested(ordinal) && self.members_of_pod(ordinal).any(|member| !member.reachable);
         let still_votes = |pod| voters > 2 && self.members_of_pod(pod).any(|it| it.leaving && it.healthy());
         let counts = |pod: &usize| *pod != ordinal && (self.is_healthy(*pod) || is_dead && still_votes(*pod));
         // Autopilot demotes voters while a member is missing, so the current voters alone would allow a second loss.

@@ -67,7 +67,7 @@ impl ClusterPlanner<'_> {
             return Some(plan.waiting(Reason::WaitingForMembers, format!("member {} to leave", leaving.name)));
         }
         // This member may have the last copy that outlives its pod.
-        let has_copy = self.is_healthy(pod) && !self.is_claim_deleted(pod);
+        let has_copy = self.members_of_pod(pod).any(|member| !member.leaving);
         if let Some(deleted) = (0..pod).find(|other| has_copy && self.is_claim_deleted(*other)) {
             return Some(self.wait_for_lasting_claim(deleted));
         }
