@@ -1,125 +1,113 @@
-//! The nodes' autopilot, which changes the membership.
+//! The nodes: the product's membership planner, and a model of how its changes are carried out.
 
-use std::collections::BTreeSet;
+use std::time::Duration;
 
-use quorate_operator::cluster::validate::voters_of;
+use quorate_membership::{self as membership, Candidate, Change, Observation, ReplacementRules, voters_of};
 
-use super::{Disk, Member, Model, Replacement};
+use super::observation::View;
+use super::{Content, Member, Model, PODS_MAX, pod_name};
 
 impl Model {
-    /// The nodes' autopilot: makes one change of the membership if the leader has a majority before and after it.
-    pub(super) fn autopilot(&self) -> Self {
-        if self.leader().is_none() {
-            return self.clone();
+    /// The leader invites a node, changes the membership, or brings a learner up to date.
+    pub(super) fn autopilot(&self, view: &View) -> Option<Self> {
+        let leader = self.leader()?;
+        if !self.setup.has_delays {
+            return self.change_membership(leader, view);
         }
-        for mut next in
-            [self.departs(), self.swaps(), self.joins(), self.demotes(), self.promotes()].into_iter().flatten()
-        {
-            next.members.sort_unstable();
-            if next.has_majority(&next.members) {
-                return next;
+        let invited = (0..PODS_MAX).find_map(|ordinal| self.invite(ordinal));
+        invited.or_else(|| self.change_membership(leader, view)).or_else(|| self.catch_up())
+    }
+
+    pub(super) fn invite(&self, ordinal: usize) -> Option<Self> {
+        self.running(ordinal).filter(|claim| claim.content == Content::Empty)?;
+        self.voters().find(|voter| self.is_healthy(voter))?;
+        Some(self.after(|model| model.claim_mut(ordinal).content = Content::Invited))
+    }
+
+    fn catch_up(&self) -> Option<Self> {
+        let behind = self.members.iter().find(|member| self.is_reachable(member) && !self.is_healthy(member))?;
+        Some(self.after(|model| model.claim_mut(behind.ordinal()).content = Content::Data))
+    }
+
+    fn change_membership(&self, leader: u64, view: &View) -> Option<Self> {
+        match membership::plan(&self.seen_by(leader)).change? {
+            Change::AddLearner { id, .. } => self.add_learner(Member::new(id, false), view),
+            Change::SetVoters { voters, drop } => Some(self.after(|model| {
+                let is_replaced = |old: &Member| drop.contains(&old.id) && self.has_namesake(old);
+                model.has_recent_replacement |= self.setup.has_delays && self.members.iter().any(is_replaced);
+                model.members.retain(|member| !drop.contains(&member.id));
+                model.members.iter_mut().for_each(|member| member.voter = voters.contains(&member.id));
+            })),
+            Change::TransferLeadership { to } => self.change_membership(to, view),
+            Change::FinishJoint { .. } => unreachable!("the model changes the voters in one step"),
+        }
+    }
+
+    fn add_learner(&self, learner: Member, view: &View) -> Option<Self> {
+        // With nodes before 0.3 safety needs a running operator: it must notice the empty disk during the time for
+        // which the leader waits for the old member.
+        let needs_budget = self.setup.has_ready_successors && self.drains_left > 0 && self.has_namesake(&learner);
+        if needs_budget && self.budget != self.present_budget(view) {
+            return None;
+        }
+        Some(self.after(|model| {
+            let is_stopped = |old: &Member| old.ordinal() == learner.ordinal() && old.is_stopped_by_operator;
+            model.members.push(Member { is_stopped_by_operator: self.members.iter().any(is_stopped), ..learner });
+            model.members.sort_unstable();
+            if !self.setup.has_delays {
+                model.claim_mut(learner.ordinal()).content = Content::Data;
+            }
+        }))
+    }
+
+    fn has_namesake(&self, member: &Member) -> bool {
+        self.members.iter().any(|other| other.ordinal() == member.ordinal() && other.id != member.id)
+    }
+
+    fn seen_by(&self, leader: u64) -> Observation {
+        let lost_after = ReplacementRules::default().lost_after;
+        let silence = |it: &Member| if it.is_given_up || !self.setup.has_delays { lost_after } else { Duration::ZERO };
+        let members = self.members.iter().map(|member| membership::Member {
+            id: member.id,
+            name: pod_name(member.ordinal()),
+            voter: member.voter,
+            leaving: member.leaving.then_some(Duration::ZERO),
+            caught_up: self.is_healthy(member),
+            silent: (!self.is_reachable(member)).then(|| silence(member)),
+        });
+        let candidates = (0..PODS_MAX).filter_map(|ordinal| {
+            let claim = self.running(ordinal).filter(|it| matches!(it.content, Content::Empty | Content::Invited))?;
+            Some(Candidate { name: pod_name(ordinal), id: claim.node })
+        });
+        Observation {
+            leader,
+            members: members.collect(),
+            candidates: candidates.collect(),
+            since_replacement: self.has_recent_replacement.then_some(Duration::ZERO),
+            ..Observation::default()
+        }
+    }
+
+    /// `replaceLostDiskAfter` passes for a member whose pod runs on another disk.
+    pub(super) fn give_up_member(&self) -> Option<Self> {
+        self.leader().filter(|_| self.setup.has_delays)?;
+        let is_due = |it: &Member| !it.is_given_up && !self.is_reachable(it) && self.running(it.ordinal()).is_some();
+        let index = self.members.iter().position(is_due)?;
+        Some(self.after(|model| model.members[index].is_given_up = true))
+    }
+
+    /// A removed node learns of its removal as soon as it runs next to a member.
+    pub(super) fn settle_members(&mut self) {
+        for ordinal in 0..PODS_MAX {
+            if let Some(claim) = self.running(ordinal)
+                && matches!(claim.content, Content::Data)
+                && self.member(claim.node).is_none()
+                && self.members.iter().any(|member| self.is_healthy(member))
+            {
+                self.claim_mut(ordinal).content = Content::Retired;
             }
         }
-        self.clone()
-    }
-
-    /// Removes a member that is leaving. Its node archives its data, and is unknown to the cluster when it restarts.
-    fn departs(&self) -> Option<Self> {
-        let is_swapped = |ordinal: usize| self.is_replacing(ordinal) && self.pods[ordinal].is_some_and(|pod| pod.up);
-        let gone = *self.members.iter().find(|member| member.leaving && !is_swapped(member.ordinal))?;
-        let mut next = self.clone();
-        if let Some(disk) = &mut next.disks[gone.ordinal] {
-            disk.replaces = false;
-        }
-        next.members.retain(|member| *member != gone);
-        // Voters keep their vote, so there may be two.
-        let voters = next.members.iter().filter(|member| member.voter).count();
-        let able = |member: &&mut Member| !member.voter && !member.leaving && self.healthy(member);
-        let count = next.members.len();
-        let mut able: Vec<&mut Member> = next.members.iter_mut().filter(able).collect();
-        let most = voters_of(count).min(voters_of(voters + able.len()));
-        able.iter_mut().take(most.saturating_sub(voters)).for_each(|member| member.voter = true);
-        if next.members.iter().all(|member| !member.voter) {
-            return None;
-        }
-        let kept = self.disks[gone.ordinal].is_some_and(|disk| disk.generation == gone.generation);
-        if kept {
-            next.generations[gone.ordinal] += 1;
-            let generation = next.generations[gone.ordinal];
-            let marked = self.disks[gone.ordinal].is_some_and(|disk| disk.marked);
-            next.disks[gone.ordinal] = Some(Disk { generation, retired: true, marked, ..Disk::default() });
-        }
-        Some(next)
-    }
-
-    /// A running node that is not a member, with a name that a member has (`known_name`) or a new one.
-    fn stranger(&self, known_name: bool) -> Option<(usize, Disk)> {
-        self.disks.iter().enumerate().find_map(|(ordinal, disk)| {
-            let disk = disk.filter(|disk| !disk.joined && !disk.retired)?;
-            let known = self.members.iter().any(|member| member.ordinal == ordinal);
-            (known == known_name && self.pods[ordinal].is_some_and(|pod| pod.up)).then_some((ordinal, disk))
-        })
-    }
-
-    /// A lost disk: replaces the old member by the new one in a single change, after the new one was a learner.
-    fn swaps(&self) -> Option<Self> {
-        let (ordinal, disk) = self.stranger(true)?;
-        let mut next = self.clone();
-        if self.replacement != Replacement::Immediate && !disk.replaces {
-            next.disks[ordinal] = Some(Disk { replaces: true, ..disk });
-            // With nodes before 0.3 safety needs a running operator: it must notice the empty disk during the time for
-            // which the leader waits for the old member.
-            let is_noticed = self.drains_left == 0 || self.budget == self.present_budget();
-            return (self.replacement == Replacement::UnreadyLearner || is_noticed).then_some(next);
-        }
-        for member in next.members.iter_mut().filter(|member| member.ordinal == ordinal) {
-            member.generation = disk.generation;
-            member.leaving = false;
-        }
-        next.disks[ordinal] = Some(Disk { joined: true, replaces: false, invited: false, ..disk });
-        Some(next)
-    }
-
-    fn joins(&self) -> Option<Self> {
-        let (ordinal, disk) = self.stranger(false)?;
-        let mut next = self.clone();
-        next.members.push(Member { ordinal, generation: disk.generation, voter: false, leaving: false });
-        next.disks[ordinal] = Some(Disk { joined: true, invited: false, ..disk });
-        Some(next)
-    }
-
-    /// Demotes surplus voters to learners. The leader stays, and healthy voters are preferred.
-    fn demotes(&self) -> Option<Self> {
-        let leader = self.leader()?;
-        let most = voters_of(self.members.len());
-        let mut voters: Vec<_> = self.members.iter().filter(|member| member.voter).collect();
-        if voters.len() <= most || self.members.iter().any(|member| member.leaving) {
-            return None;
-        }
-        voters.sort_by_key(|voter| (**voter != leader, !self.healthy(voter), voter.ordinal));
-        let kept: BTreeSet<u64> = voters.into_iter().take(most).map(|voter| voter.id()).collect();
-        let mut next = self.clone();
-        for member in &mut next.members {
-            member.voter = kept.contains(&member.id());
-        }
-        Some(next)
-    }
-
-    /// Promotes learners up to the largest possible odd number of voters.
-    fn promotes(&self) -> Option<Self> {
-        let (_, voters) = self.votes(&self.members);
-        let ready: Vec<u64> = self
-            .members
-            .iter()
-            .filter(|member| !member.voter && !member.leaving && self.healthy(member))
-            .map(|member| member.id())
-            .collect();
-        let most = voters_of(self.members.len()).min(voters_of(voters + ready.len()));
-        let chosen: BTreeSet<u64> = ready.into_iter().take(most.saturating_sub(voters)).collect();
-        let mut next = self.clone();
-        for member in &mut next.members {
-            member.voter = member.voter || chosen.contains(&member.id());
-        }
-        (!chosen.is_empty()).then_some(next)
+        self.is_growing =
+            self.is_growing && self.voters().filter(|voter| !voter.leaving).count() < voters_of(self.spec.replicas);
     }
 }

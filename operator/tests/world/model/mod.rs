@@ -1,112 +1,148 @@
-//! The model: pods, disks and members, and the components that change them.
+//! The facts of the model: machines, pods, claims and members. The modules below contain what changes them.
 
 mod autopilot;
+mod changes;
+mod faults;
+mod kubernetes;
+mod observation;
 mod operator;
+mod person;
+mod properties;
 mod restores;
+mod spec;
+mod summary;
 mod transitions;
 
-use std::sync::LazyLock;
-
-use quorate_crds::Reason;
-use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
-use quorate_operator::cluster::conditions::{self, Progress};
+use quorate_crds::cluster_status::Observed;
 use quorate_operator::cluster::operation::InFlight;
-use quorate_operator::cluster::plan::{Plan, plan};
-use quorate_operator::cluster::state::{ClaimState, ClusterState, MemberState, Membership, NodeState, PodState};
-use quorate_operator::cluster::validate::{DesiredCluster, validate, voters_of};
-use quorate_operator::names::Names;
-use serde_json::json;
 
-use self::restores::RestoreWish;
+pub use self::changes::Change;
+pub use self::faults::Fault;
+pub use self::properties::Violation;
+pub use self::spec::Class;
+use self::spec::{Spec, Template};
+pub use self::transitions::{Event, Order};
 
 const PODS_MAX: usize = 9;
-const CLUSTER: &str = "c1";
-/// The template whose pods never become ready.
-const BAD: u8 = 9;
-/// More than the number of disks that a pod can have on one path.
-const GENERATIONS_MAX: u64 = 16;
+/// More than the ids that one pod can have in use at a time.
+const IDS_PER_POD: u64 = 16;
 
-/// A change of the spec by the user.
-#[derive(Clone, Copy, Debug)]
-pub enum Change {
-    /// A template that works.
-    GoodTemplate,
-    /// A template that does not work.
-    BadTemplate,
-    /// Another number of pods.
-    Replicas(usize),
-    /// `spec.restore` is set.
-    Restore,
-    /// The resource is deleted, and created again over its claims.
-    Recreate,
+/// What stays the same during a search.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
+pub struct Setup {
+    pub order: Order,
+    /// Whether it takes time to stop a pod, to catch up and to give up a lost disk. This multiplies the states.
+    pub has_delays: bool,
+    /// Whether a leader without a quorum invites empty nodes, as before 0.4.
+    pub invites_without_quorum: bool,
+    /// Whether a learner is ready before it has replaced the member of its lost disk, as before 0.3.
+    pub has_ready_successors: bool,
+    /// Whether each pod needs its own machine.
+    pub requires_spread: bool,
+    /// Whether a volume follows its pod to another machine.
+    pub has_network_volumes: bool,
+    /// Whether the voter with the highest number leads, instead of the lowest.
+    pub last_voter_leads: bool,
+    /// Whether the person deletes the claim and the pod that are tied to a machine, whatever the message says.
+    pub repairs_by_hand: bool,
+}
+
+/// A Kubernetes node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Machine {
+    pool: u8,
+    number: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Pod {
-    template: u8,
+struct Outage {
+    machine: Machine,
+    /// Until Kubernetes notices, the machine and its pods count as ready.
+    is_noticed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct StatefulSet {
+    replicas: usize,
+    template: Template,
+    class: Class,
+    has_restart_annotation: bool,
+    terminating: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
+struct Pod {
+    template: Template,
+    has_restart_annotation: bool,
+    /// Whether it is older than a `kubectl rollout restart`.
+    predates_restart: bool,
+    machine: Option<Machine>,
     up: bool,
+    terminating: bool,
 }
 
 /// A claim and its disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
-pub struct Disk {
-    generation: u8,
-    /// Whether its node has joined the cluster.
-    joined: bool,
-    /// Whether its node was removed from the cluster. It cannot join again until it is restarted.
-    retired: bool,
-    /// Whether the claim is annotated with the cluster's id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Claim {
+    uid: u64,
+    class: Class,
+    /// Where its volume is, or was last attached; `None` until it is bound.
+    machine: Option<Machine>,
+    /// Whether it is annotated with the cluster's id.
     marked: bool,
-    /// Whether its node is a learner next to the member whose disk it replaces.
-    replaces: bool,
-    /// Whether a leader without a quorum has invited its node, as nodes before 0.4 do. It has the cluster's id, and no data.
-    invited: bool,
+    terminating: bool,
+    /// The Raft id on its disk.
+    node: u64,
+    content: Content,
 }
 
-/// How the node on a new disk replaces the member of the lost one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Replacement {
-    /// In one change. Without drains the time as a learner does not matter, and would only add states.
-    Immediate,
-    /// Nodes before 0.3: as a learner first, which is ready.
-    ReadyLearner,
-    /// As a learner first, which is not ready.
-    UnreadyLearner,
+enum Content {
+    Empty,
+    /// The cluster's id, and no data.
+    Invited,
+    Data,
+    /// The node knows that it was removed. It starts empty next time.
+    Retired,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Member {
-    ordinal: usize,
-    generation: u8,
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
+struct Member {
+    id: u64,
     voter: bool,
     leaving: bool,
+    /// Whether it has been silent for `replaceLostDiskAfter`.
+    is_given_up: bool,
+    /// Whether the operator stopped its healthy pod, and has not seen that pod healthy since.
+    is_stopped_by_operator: bool,
 }
 
 impl Member {
-    fn id(self) -> u64 {
-        id(self.ordinal, self.generation)
+    fn new(id: u64, voter: bool) -> Self {
+        Self { id, voter, leaving: false, is_given_up: false, is_stopped_by_operator: false }
+    }
+
+    fn ordinal(self) -> usize {
+        ordinal_of(self.id)
     }
 }
 
-fn id(ordinal: usize, generation: u8) -> u64 {
-    ordinal as u64 * GENERATIONS_MAX + u64::from(generation)
+fn ordinal_of(id: u64) -> usize {
+    usize::try_from(id / IDS_PER_POD).unwrap()
 }
 
-/// The desired states with 1 to 9 pods, for each of [`RestoreWish::ALL`].
-static DESIRED: LazyLock<[[DesiredCluster; 4]; PODS_MAX]> = LazyLock::new(|| {
-    std::array::from_fn(|index| {
-        RestoreWish::ALL.map(|wish| {
-            let mut cluster = json!({
-                "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimitCluster",
-                "metadata": {"name": "edge", "namespace": "shop", "uid": "u"},
-                "spec": {"version": "0.3.0", "replicas": index + 1},
-            });
-            wish.add_to(&mut cluster);
-            validate(&serde_json::from_value(cluster).unwrap()).unwrap()
-        })
-    })
-});
+/// Reusing an id that nothing refers to makes equivalent states equal.
+fn unused_id(ordinal: usize, is_used: impl Fn(u64) -> bool) -> u64 {
+    let first = ordinal as u64 * IDS_PER_POD;
+    (first..first + IDS_PER_POD).find(|id| !is_used(*id)).unwrap()
+}
+
+fn pod_name(ordinal: usize) -> String {
+    format!("edge-{ordinal}")
+}
 
 /// The `ConfigMap` of the bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -116,283 +152,156 @@ enum Record {
     Existing,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// What the operator reads back from its status. It has no other memory, so it may restart between any two steps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Status {
+    has_cluster_id: bool,
+    operation: Option<InFlight>,
+    observed: Option<Observed>,
+    lacked_redundancy: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Model {
-    pub faults_left: u8,
-    /// How many more drains of Kubernetes nodes happen. They respect the disruption budget.
-    drains_left: u8,
-    replacement: Replacement,
-    /// The number of pods for which there is a Kubernetes node.
-    capacity: usize,
+    setup: Setup,
     changes_made: usize,
-    replicas: usize,
-    template: u8,
-    /// The `StatefulSet`: its number of pods and their template.
-    set: Option<(usize, u8)>,
+    faults_left: u8,
+    /// Whether anything has happened that may interrupt the service, also by the hand of a user.
+    has_failed: bool,
+    /// Whether the user has asked for a change that restarts pods.
+    accepts_restarts: bool,
+    /// How many more machines are drained. A drain respects the disruption budget.
+    drains_left: u8,
+
+    spec: Spec,
+    /// `spec.replicas` before any change.
+    first_replicas: usize,
+    /// Whether the cluster has yet to reach the number of voters that the spec asks for.
+    is_growing: bool,
+    status: Status,
+    record: Option<Record>,
+
+    machines_per_pool: usize,
+    outages: Vec<Outage>,
+    /// Whether other workloads take all CPU that is or becomes free.
+    is_full: bool,
+    set: Option<StatefulSet>,
     /// The minimum number of available pods in the disruption budget, while there may be drains.
     budget: Option<usize>,
-    /// Whether a user scaled the `StatefulSet` by hand and the operator has not reverted that yet.
-    by_hand: bool,
     pods: [Option<Pod>; PODS_MAX],
-    disks: [Option<Disk>; PODS_MAX],
-    /// The generation of each pod's last disk.
-    generations: [u8; PODS_MAX],
+    claims: [Option<Claim>; PODS_MAX],
+
+    /// Sorted by id, and empty until the bootstrap.
     members: Vec<Member>,
-    record: Option<Record>,
-    restore: RestoreWish,
-    /// Whether a leader without a quorum invites empty nodes.
-    has_old_nodes: bool,
-    is_bootstrapped: bool,
-    /// Whether the status contains the cluster's id.
-    is_reported: bool,
-    operation: Option<InFlight>,
+    /// Whether a lost disk was replaced within `replaceLostDiskInterval`.
+    has_recent_replacement: bool,
 }
 
 impl Model {
     /// A cluster that was just created.
     pub fn new(replicas: usize) -> Self {
         Self {
-            faults_left: 0,
-            drains_left: 0,
-            replacement: Replacement::Immediate,
-            capacity: PODS_MAX,
-            changes_made: 0,
-            replicas,
-            template: 0,
-            set: None,
-            budget: None,
-            by_hand: false,
-            pods: [None; PODS_MAX],
-            disks: [None; PODS_MAX],
-            generations: [0; PODS_MAX],
-            members: Vec::new(),
-            record: None,
-            restore: RestoreWish::None,
-            has_old_nodes: false,
-            is_bootstrapped: false,
-            is_reported: false,
-            operation: None,
+            spec: Spec { replicas, ..Spec::default() },
+            first_replicas: replicas,
+            is_growing: true,
+            machines_per_pool: PODS_MAX,
+            ..Self::default()
         }
     }
 
     /// A cluster that matches its spec.
     pub fn steady(replicas: usize) -> Self {
-        let mut model = Self::new(replicas);
-        for _ in 0..100 {
-            model = model.round().unwrap();
-        }
-        assert!(model.matches_spec(), "{model:#?}");
-        model
+        let advance = |model: &Self| model.transitions(&[], &[]).unwrap().expected.map(|next| next.model);
+        std::iter::successors(Some(Self::new(replicas)), advance).take(200).last().unwrap()
     }
 
-    /// Limits the number of pods for which there is a Kubernetes node.
-    pub fn with_capacity(self, capacity: usize) -> Self {
-        Self { capacity, ..self }
+    pub fn with_setup(self, setup: Setup) -> Self {
+        Self { setup, ..self }
     }
 
-    /// Allows this number of drains.
+    pub fn with_machines(self, machines_per_pool: usize) -> Self {
+        Self { machines_per_pool, ..self }
+    }
+
+    pub fn with_faults(self, faults_left: u8) -> Self {
+        Self { faults_left, ..self }
+    }
+
     pub fn with_drains(self, drains_left: u8) -> Self {
-        Self { budget: self.present_budget(), drains_left, ..self }
+        Self { budget: self.present_budget(&self.view()), drains_left, ..self }
     }
 
-    pub fn with_old_nodes(self) -> Self {
-        Self { has_old_nodes: true, ..self }
-    }
-
-    pub fn with_replacement(self, replacement: Replacement) -> Self {
-        Self { replacement, ..self }
-    }
-
-    /// The learners that are about to replace the members of their pods.
-    fn successors(&self) -> impl Iterator<Item = Member> {
-        self.members.iter().filter_map(|member| {
-            let disk = self.disks[member.ordinal].filter(|disk| disk.replaces)?;
-            Some(Member { generation: disk.generation, voter: false, leaving: false, ..*member })
-        })
-    }
-
-    fn is_replacing(&self, ordinal: usize) -> bool {
-        self.successors().any(|successor| successor.ordinal == ordinal)
-    }
-
-    fn healthy(&self, member: &Member) -> bool {
-        self.pods[member.ordinal].is_some_and(|pod| pod.up)
-            && self.disks[member.ordinal]
-                .is_some_and(|disk| (disk.joined || disk.replaces) && disk.generation == member.generation)
-    }
-
-    /// The number of healthy voters, and of all voters.
-    fn votes(&self, members: &[Member]) -> (usize, usize) {
-        let voters = members.iter().filter(|member| member.voter);
-        (voters.clone().filter(|member| self.healthy(member)).count(), voters.count())
-    }
-
-    fn has_majority(&self, members: &[Member]) -> bool {
-        let (healthy, voters) = self.votes(members);
-        healthy * 2 > voters
-    }
-
-    fn leader(&self) -> Option<Member> {
-        self.has_majority(&self.members)
-            .then(|| self.members.iter().copied().find(|member| member.voter && self.healthy(member)))
-            .flatten()
-    }
-
-    /// Whether a majority of the disks is left. Without it the user has to act.
-    fn is_recoverable(&self) -> bool {
-        let voters: Vec<_> = self.members.iter().filter(|member| member.voter).collect();
-        let kept = voters.iter().filter(|voter| {
-            self.disks[voter.ordinal].is_some_and(|disk| disk.joined && disk.generation == voter.generation)
-        });
-        let has_disk =
-            |id: &u64| self.disks.iter().enumerate().any(|(o, d)| d.is_some_and(|d| *id == self::id(o, d.generation)));
-        let have_initial_members =
-            self.is_bootstrapped || !matches!(&self.record, Some(Record::Members(ids)) if !ids.iter().all(has_disk));
-        have_initial_members && (voters.is_empty() || kept.count() * 2 > voters.len())
-    }
-
-    /// The user replaces a broken template by a working one, and requests no more pods than there are nodes for.
-    pub fn without_bad_spec(&self) -> Self {
+    /// A copy with this change, and with what follows from it immediately.
+    fn after(&self, change: impl FnOnce(&mut Self)) -> Self {
         let mut model = self.clone();
-        model.drains_left = 0;
-        model.replicas = model.replicas.min(model.capacity);
-        if model.template == BAD {
-            model.template = 0;
-        }
+        change(&mut model);
+        model.settle_members();
         model
     }
 
-    pub fn matches_spec(&self) -> bool {
-        let pods = self.pods.iter().enumerate().all(|(ordinal, pod)| {
-            pod.is_some_and(|pod| pod.up && pod.template == self.template) == (ordinal < self.replicas)
-                && pod.is_some() == (ordinal < self.replicas)
-                // A claim that was never annotated may contain any data, so it is kept.
-                && self.disks[ordinal].is_none_or(|disk| ordinal < self.replicas || !disk.marked)
-        });
-        let ordinals: Vec<_> = self.members.iter().map(|member| member.ordinal).collect();
-        pods && ordinals == (0..self.replicas).collect::<Vec<_>>()
-            && self.votes(&self.members) == (voters_of(self.replicas), voters_of(self.replicas))
-            && self.operation.is_none()
-            && matches!(self.restore, RestoreWish::None | RestoreWish::Spec)
-            && self.plan().step.is_none()
+    fn pod_mut(&mut self, ordinal: usize) -> &mut Pod {
+        self.pods[ordinal].as_mut().unwrap()
     }
 
-    fn state(&self) -> ClusterState {
-        let names = Names::new("edge");
-        let node = |ordinal: usize, pod: &Pod| {
-            let disk = self.disks[ordinal].filter(|_| pod.up)?;
-            Some(NodeState {
-                id: id(ordinal, disk.generation),
-                cluster: (disk.joined || disk.retired || disk.replaces || disk.invited).then(|| CLUSTER.to_owned()),
-                has_data: disk.joined || disk.retired || disk.replaces,
-                retired: disk.retired,
-            })
-        };
-        let pods = self.pods.iter().enumerate().filter_map(|(ordinal, pod)| {
-            let pod = pod.as_ref()?;
-            let node = node(ordinal, pod);
-            let ready = node.as_ref().is_some_and(|node| node.has_data && !node.retired)
-                && !(self.replacement == Replacement::UnreadyLearner && self.is_replacing(ordinal));
-            let uid = "u".to_owned();
-            Some((ordinal, PodState { uid, template: pod.template.to_string(), ready, terminating: false, node }))
-        });
-        let claims = self.disks.iter().enumerate().filter_map(|(ordinal, disk)| {
-            let cluster = disk.as_ref()?.marked.then(|| CLUSTER.to_owned());
-            Some((
-                ordinal,
-                ClaimState {
-                    uid: "u".to_owned(),
-                    cluster,
-                    is_blank: false,
-                    is_protected_from_argo_cd: true,
-                    is_deleted_with_cluster: false,
-                    terminating: false,
-                },
-            ))
-        });
-        // A removed node still reports the members that it has last seen.
-        let is_retired = |(pod, disk): (&Option<Pod>, &Option<Disk>)| {
-            pod.is_some_and(|pod| pod.up) && disk.is_some_and(|disk| disk.retired)
-        };
-        let someone_knows =
-            self.members.iter().any(|member| self.healthy(member)) || self.pods.iter().zip(&self.disks).any(is_retired);
-        let members = || self.members.iter().copied().chain(self.successors());
-        let known =
-            |voter| members().filter(|m| m.voter == voter && someone_knows).map(|m| (m.id(), m.ordinal)).collect();
-        ClusterState {
-            replicas: self.set.map(|(replicas, _)| replicas),
-            pods: pods.collect(),
-            claims: claims.collect(),
-            bootstrap: self.record.as_ref().map(|record| match record {
-                Record::Members(ids) => BootstrapRecord::Members(
-                    ids.iter().map(|id| (*id, names.pod(usize::try_from(id / GENERATIONS_MAX).unwrap()))).collect(),
-                ),
-                Record::Existing => BootstrapRecord::Adopted(CLUSTER.to_owned()),
-            }),
-            membership: self.leader().map(|leader| Membership {
-                leader: leader.id(),
-                term: 1,
-                members: members().map(|member| self.member_state(&names, &member)).collect(),
-            }),
-            voters: known(true),
-            learners: known(false),
-            was_bootstrapped: self.is_reported,
-            operation: self.operation,
-            ..ClusterState::default()
+    fn claim_mut(&mut self, ordinal: usize) -> &mut Claim {
+        self.claims[ordinal].as_mut().unwrap()
+    }
+
+    /// The claim of this pod, if a node runs on it.
+    fn running(&self, ordinal: usize) -> Option<Claim> {
+        let pod = self.pods[ordinal]?;
+        if pod.up && self.outage(pod.machine).is_none() { self.claims[ordinal] } else { None }
+    }
+
+    fn outage(&self, machine: Option<Machine>) -> Option<&Outage> {
+        self.outages.iter().find(|outage| Some(outage.machine) == machine)
+    }
+
+    fn member(&self, id: u64) -> Option<&Member> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.voter)
+    }
+
+    fn is_reachable(&self, member: &Member) -> bool {
+        matches!(self.running(member.ordinal()), Some(claim) if claim.node == member.id)
+    }
+
+    fn is_healthy(&self, member: &Member) -> bool {
+        matches!(self.running(member.ordinal()), Some(Claim { node, content: Content::Data, .. }) if node == member.id)
+    }
+
+    /// Whether it is healthy, and its pod is not about to stop.
+    fn stays_healthy(&self, member: &Member) -> bool {
+        self.is_healthy(member) && self.pods[member.ordinal()].is_some_and(|pod| !pod.terminating)
+    }
+
+    fn is_majority(&self, counts: impl Fn(&Member) -> bool) -> bool {
+        2 * self.voters().filter(|voter| counts(voter)).count() > self.voters().count()
+    }
+
+    fn leader(&self) -> Option<u64> {
+        if !self.is_majority(|voter| self.is_healthy(voter)) {
+            return None;
         }
+        let healthy = self.voters().filter(|voter| self.is_healthy(voter));
+        let rank = |voter: &&Member| (voter.leaving, if self.setup.last_voter_leads { !voter.id } else { voter.id });
+        healthy.min_by_key(rank).map(|voter| voter.id)
     }
 
-    fn member_state(&self, names: &Names, member: &Member) -> MemberState {
-        let healthy = self.healthy(member);
-        MemberState {
-            id: member.id(),
-            name: names.pod(member.ordinal),
-            voter: member.voter,
-            reachable: healthy,
-            caught_up: healthy,
-            version: None,
-        }
+    /// The claim with this member's data, unless its machine is off or it is about to disappear with its pod.
+    fn copy_of(&self, member: &Member) -> Option<Claim> {
+        let claim = self.claims[member.ordinal()]?;
+        let is_held = self.pods[member.ordinal()].is_some_and(|pod| pod.machine.is_some() && !pod.terminating);
+        let has_data = claim.node == member.id && claim.content == Content::Data;
+        (has_data && (is_held || !claim.terminating) && self.outage(claim.machine).is_none()).then_some(claim)
     }
 
-    fn desired(&self) -> &'static DesiredCluster {
-        &DESIRED[self.replicas - 1][self.restore as usize]
-    }
-
-    pub fn plan(&self) -> Plan {
-        plan(self.desired(), &self.template.to_string(), &self.state())
-    }
-
-    fn reports(&self, reason: Reason) -> bool {
-        let findings = conditions::evaluate(self.desired(), &self.state(), &self.plan(), Progress::Lasting);
-        findings.iter().any(|finding| finding.reason == reason)
-    }
-
-    /// Checks the conditions: each of the six occurs once, with a reason that it may have.
-    pub fn check_conditions(&self) -> Result<(), String> {
-        use Progress::{Begun, Lasting, Stalled};
-        let (desired, mut state, plan) = (self.desired(), self.state(), self.plan());
-        for (progress, api_error) in [(Begun, None), (Stalled, None), (Lasting, Some("no".to_owned()))] {
-            state.api_error = api_error;
-            let findings = conditions::evaluate(desired, &state, &plan, progress);
-            let mut types: Vec<_> = findings.iter().map(|finding| finding.condition).collect();
-            types.dedup();
-            let wrong = findings.iter().find(|f| !f.reason.conditions().contains(&(f.condition, f.status)));
-            if types.len() != 6 || wrong.is_some() {
-                return Err(format!("invalid conditions: {findings:#?}\nof {state:#?}\n{plan:#?}"));
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that an existing majority was kept. A single voter has none to keep, which is the case if only one pod is
-    /// desired or more were requested only just now.
-    fn check_majority(&self, after: &Self, what: &str) -> Result<(), String> {
-        let pods = self.set.map_or(self.replicas, |(pods, _)| pods.min(self.replicas));
-        let alone = self.votes(&self.members).1 == 1 && voters_of(pods) == 1;
-        if self.has_majority(&self.members) && !after.has_majority(&after.members) && !alone {
-            return Err(format!("{what}, and the cluster lost its majority\n{self:#?}"));
-        }
-        Ok(())
+    fn new_node_id(&self, ordinal: usize) -> u64 {
+        let is_recorded = |id| matches!(&self.record, Some(Record::Members(ids)) if ids.contains(&id));
+        unused_id(ordinal, |id| self.member(id).is_some() || is_recorded(id))
     }
 }

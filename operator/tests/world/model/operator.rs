@@ -1,119 +1,131 @@
-//! The operator: the product's planner, and a model of how its plan is carried out.
+//! How the operator carries out its plan: it writes the status, then the objects, and then performs the step.
 
-use std::collections::BTreeMap;
-
+use quorate_crds::{ConditionStatus, ConditionType};
 use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
 use quorate_operator::cluster::build::min_available;
-use quorate_operator::cluster::plan::Step;
+use quorate_operator::cluster::conditions::may_lack_redundancy;
+use quorate_operator::cluster::plan::{Step, observed};
 
-use super::{GENERATIONS_MAX, Member, Model, Pod, Record, id};
+use super::observation::View;
+use super::properties::{Violation, require};
+use super::{Content, Member, Model, PODS_MAX, Record, StatefulSet, Status, ordinal_of};
 
 impl Model {
-    /// The operator writes the operation, the objects, and then performs the step. It may stop after each write.
-    pub(super) fn operator(&self) -> Result<Self, String> {
-        let plan = self.plan();
+    /// The state after each write of one reconciliation that changes something.
+    pub(super) fn reconcile(&self, view: &View) -> Result<Vec<Self>, Violation> {
+        let mut states: Vec<Self> = Vec::new();
         let mut model = self.clone();
-        let is_reported = self.is_reported || self.state().cluster_id().is_some();
-        if (plan.operation, is_reported) != (self.operation, self.is_reported) {
-            (model.operation, model.is_reported) = (plan.operation, is_reported);
-            return Ok(model);
+        let mut record = |model: &Self| {
+            if states.last().unwrap_or(self) != model {
+                states.push(model.clone());
+            }
+        };
+        model.write_status(view);
+        record(&model);
+        if let Some(pods) = view.plan.pods {
+            if self.drains_left > 0 {
+                let size = view.state.size(pods);
+                if size.is_set_first(view.state.replicas) {
+                    model.apply_set(pods);
+                    record(&model);
+                }
+                model.budget = min_available(&view.desired, size);
+                record(&model);
+            }
+            model.apply_set(pods);
+            record(&model);
         }
-        let size = plan.pods.map(|pods| self.state().size(pods));
-        let set_first = size.is_some_and(|size| size.is_set_first(self.set.map(|(pods, _)| pods)));
-        let budget = size.filter(|_| self.drains_left > 0).map(|size| min_available(self.desired(), size));
-        let set = plan.pods.map(|pods| (pods, self.template)).filter(|set| self.set != Some(*set));
-        if let Some(budget) = budget.filter(|budget| self.budget != *budget && !(set_first && set.is_some())) {
-            model.budget = budget;
-            return Ok(model);
+        if let Some(step) = &view.plan.step {
+            self.check_step(step)?;
+            model.perform(step, view)?;
+            model.settle_members();
+            record(&model);
         }
-        if let Some((pods, _)) = set {
-            model.set = Some((pods, self.template));
-            model.by_hand = false;
-            // This acts immediately, like an eviction: Kubernetes follows within milliseconds, and the operator cannot
-            // foresee a failure after that.
-            if self.set.is_some_and(|(before, _)| pods < before) {
-                model.pods.iter_mut().skip(pods).for_each(|pod| *pod = None);
-                self.check_majority(&model, "the operator let the StatefulSet shrink")?;
-            }
-            return Ok(model);
+        if !states.is_empty() {
+            self.check_harmless(&model)?;
         }
-        match plan.step {
-            None => {}
-            Some(Step::RecordBootstrap(BootstrapRecord::Members(members))) => {
-                if self.record.is_some() || self.has_data() {
-                    return Err(format!("initial members were recorded for a cluster that exists\n{self:#?}"));
-                }
-                (model.record, model.is_bootstrapped) = (Some(Record::Members(members.into_keys().collect())), false);
-                model.members.clear();
+        Ok(states)
+    }
+
+    fn write_status(&mut self, view: &View) {
+        let degraded = view.conditions.get(ConditionType::Degraded);
+        let is_degraded = degraded.status != ConditionStatus::False;
+        self.status = Status {
+            has_cluster_id: self.status.has_cluster_id || view.state.cluster_id().is_some(),
+            operation: view.plan.operation,
+            observed: observed(&view.desired, &view.state),
+            lacked_redundancy: is_degraded && may_lack_redundancy(degraded.reason.as_str()),
+        };
+        for index in 0..self.members.len() {
+            let member = self.members[index];
+            // An operator that crashes after announcing an eviction cannot know whether it was carried out.
+            if self.stays_healthy(&member) {
+                self.members[index].is_stopped_by_operator =
+                    matches!(view.plan.step, Some(Step::Evict { pod, .. }) if pod == member.ordinal());
             }
-            Some(Step::RecordBootstrap(BootstrapRecord::Adopted(_) | BootstrapRecord::Restored { .. })) => {
-                if !self.has_data() {
-                    return Err(format!("empty disks were taken for a cluster\n{self:#?}"));
-                }
-                model.record = Some(Record::Existing);
+        }
+    }
+
+    fn apply_set(&mut self, replicas: usize) {
+        // This acts immediately, like an eviction: Kubernetes follows within milliseconds, and the operator cannot
+        // foresee a failure after that.
+        if self.set.is_none_or(|set| replicas < set.replicas) {
+            (replicas..PODS_MAX).for_each(|ordinal| self.stop_pod(ordinal));
+        }
+        let template = self.spec.template;
+        let class = self.spec.class;
+        let new = StatefulSet { replicas, template, class, has_restart_annotation: false, terminating: false };
+        self.set = Some(StatefulSet { replicas, template, ..self.set.unwrap_or(new) });
+    }
+
+    fn stop_pod(&mut self, ordinal: usize) {
+        if let Some(index) = self.members.iter().position(|it| it.ordinal() == ordinal && self.is_healthy(it)) {
+            self.members[index].is_stopped_by_operator = true;
+        }
+        self.delete_pod(ordinal);
+    }
+
+    fn perform(&mut self, step: &Step, view: &View) -> Result<(), Violation> {
+        match *step {
+            Step::RecordBootstrap(BootstrapRecord::Members(ref members)) => {
+                self.record = Some(Record::Members(members.keys().copied().collect()));
+                self.members.clear();
             }
-            Some(Step::DeleteRecord) => {
-                if self.has_data() {
-                    return Err(format!("the record of a cluster that has data was deleted\n{self:#?}"));
-                }
-                model.record = None;
-            }
-            Some(Step::Bootstrap { members, .. }) => model.bootstrap(&members)?,
-            Some(Step::MarkClaim { claim, .. }) => {
-                if let Some(disk) = &mut model.disks[claim] {
-                    disk.marked = true;
-                }
-            }
-            Some(Step::Decommission { id }) => {
-                let last = self.members.iter().all(|member| member.id() == id || member.leaving);
-                if last {
-                    return Err(format!("the last remaining member was decommissioned\n{self:#?}"));
-                }
-                for member in model.members.iter_mut().filter(|member| member.id() == id) {
-                    member.leaving = true;
-                }
+            Step::RecordBootstrap(_) => self.record = Some(Record::Existing),
+            Step::DeleteRecord => self.record = None,
+            Step::Bootstrap { ref members, .. } => self.bootstrap(members.keys().copied().collect())?,
+            Step::MarkClaim { claim, .. } => self.claim_mut(claim).marked = true,
+            Step::Decommission { id } => {
+                self.members.iter_mut().filter(|member| member.id == id).for_each(|member| member.leaving = true);
             }
             // The budget rejects the eviction, and the operator tries again.
-            Some(Step::Evict { pod, .. }) if !self.is_evictable(pod, self.present_budget()) => {}
-            Some(Step::Evict { pod, .. } | Step::DeletePod { pod, .. }) => {
-                model.pods[pod] = None;
-                self.check_majority(&model, &format!("pod {pod} was removed"))?;
+            Step::Evict { pod, .. } if !self.is_evictable(pod, self.present_budget(view)) => {}
+            Step::Evict { pod, .. } | Step::DeletePod { pod, .. } => self.stop_pod(pod),
+            Step::ForceDeletePod { pod, .. } => self.pods[pod] = None,
+            Step::DeleteClaim { claim, .. } => self.claim_mut(claim).terminating = true,
+            Step::OrphanStatefulSet => self.set.as_mut().unwrap().terminating = true,
+            Step::DeleteStatefulSet => {
+                self.set = None;
+                (0..PODS_MAX).for_each(|ordinal| self.stop_pod(ordinal));
             }
-            Some(Step::DeleteClaim { claim, .. }) => {
-                let needed = model.members.iter().any(|member| member.ordinal == claim) || model.pods[claim].is_some();
-                if needed {
-                    return Err(format!("claim {claim} was deleted but is still needed\n{self:#?}"));
-                }
-                model.disks[claim] = None;
-            }
-            Some(step) => return Err(format!("{step:?} is not supported by this model\n{self:#?}")),
         }
-        Ok(model)
+        Ok(())
     }
 
     /// The disruption budget as the operator has just applied it.
-    pub(super) fn present_budget(&self) -> Option<usize> {
-        let (pods, _) = self.set?;
-        min_available(self.desired(), self.state().size(pods))
+    pub(super) fn present_budget(&self, view: &View) -> Option<usize> {
+        min_available(&view.desired, view.state.size(self.set?.replicas))
     }
 
-    /// Bootstraps the cluster with these members. Repeating it has no effect.
-    fn bootstrap(&mut self, members: &BTreeMap<u64, String>) -> Result<(), String> {
-        if self.is_bootstrapped {
-            return Ok(());
+    /// Repeating it has no effect.
+    fn bootstrap(&mut self, ids: Vec<u64>) -> Result<(), Violation> {
+        let runs = |id: &u64| self.running(ordinal_of(*id)).is_some_and(|claim| claim.node == *id);
+        if self.members.is_empty() && ids.iter().all(runs) {
+            for id in &ids {
+                self.claim_mut(ordinal_of(*id)).content = Content::Data;
+                self.members.push(Member::new(*id, true));
+            }
         }
-        if self.record != Some(Record::Members(members.keys().copied().collect())) {
-            return Err(format!("the initial members differ from the recorded ones: {members:?}\n{self:#?}"));
-        }
-        for id in members.keys() {
-            let ordinal = usize::try_from(id / GENERATIONS_MAX).unwrap();
-            let there = self.disks[ordinal].filter(|disk| self::id(ordinal, disk.generation) == *id);
-            let (Some(mut disk), Some(Pod { up: true, .. })) = (there, self.pods[ordinal]) else { return Ok(()) };
-            disk.joined = true;
-            self.disks[ordinal] = Some(disk);
-            self.members.push(Member { ordinal, generation: disk.generation, voter: true, leaving: false });
-        }
-        self.is_bootstrapped = true;
-        Ok(())
+        require(self.record == Some(Record::Members(ids)), "the initial members differ from the recorded ones")
     }
 }

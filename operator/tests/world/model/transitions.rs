@@ -1,130 +1,133 @@
-//! What can happen next: every component may act, the user may change the spec, and something may fail.
+//! What can happen next: a component acts, time passes, the user changes the spec, or something fails.
 
-use super::{BAD, Change, Disk, GENERATIONS_MAX, Model, PODS_MAX, Pod, RestoreWish};
+use quorate_operator::cluster::conditions::Progress;
+
+use super::observation::View;
+use super::properties::{Violation, require};
+use super::{Change, Fault, Model, PODS_MAX};
+
+/// In which order the components act. Changes and faults happen at every step of any order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Order {
+    /// Every order, with an operator that may crash after any write.
+    #[default]
+    Any,
+    /// The operator sees every intermediate state.
+    OperatorFirst,
+    /// The operator crashes after each write, and returns when all others are done.
+    OperatorLast,
+}
+
+#[derive(Clone, Copy, Debug)]
+#[allow(dead_code, reason = "the fields are printed in traces")]
+pub enum Event {
+    Operator,
+    StatefulSetController,
+    Finalizer,
+    Kubelet(usize),
+    Autopilot,
+    InvitationWithoutQuorum(usize),
+    Restore,
+    TimePasses,
+    Person,
+    MachineReturns,
+    TaintEviction,
+    Drain(usize),
+    Change(Change),
+    Fault(Fault, usize),
+}
+
+pub struct Transition {
+    pub event: Event,
+    pub model: Model,
+}
+
+impl Event {
+    fn to(self, model: Option<Model>) -> Option<Transition> {
+        Some(Transition { event: self, model: model? })
+    }
+}
+
+pub struct Transitions {
+    /// What happens if nothing more goes wrong; `None` if the cluster has reached its spec.
+    pub expected: Option<Transition>,
+    pub others: Vec<Transition>,
+}
 
 impl Model {
-    /// All possible next states.
-    pub fn next(&self, changes: &[Change]) -> Result<Vec<(String, Self)>, String> {
-        if self.generations.iter().any(|generation| u64::from(*generation) >= GENERATIONS_MAX / 2) {
-            return Err(format!("disks are replaced forever\n{self:#?}"));
+    /// Checks this state, and returns the next ones. The `changes` happen in their order.
+    pub fn transitions(&self, changes: &[Change], faults: &[Fault]) -> Result<Transitions, Violation> {
+        let view = self.view();
+        self.check_status(&view)?;
+        self.check_service()?;
+        let mut others = self.actions(&view)?;
+        let is_at_rest = others.is_empty();
+        let expected = if is_at_rest { self.end_wait(&view)? } else { Some(others.remove(0)) };
+        if is_at_rest || self.setup.order == Order::Any {
+            others.extend(Event::TimePasses.to(self.notice_outage()));
+            others.extend(Event::MachineReturns.to(self.power_on()));
+            others.extend(Event::TaintEviction.to(self.evict_by_taint()));
         }
-        let mut next = vec![
-            ("the operator".to_owned(), self.operator()?),
-            ("the StatefulSet's controller".to_owned(), self.controller()?),
-            ("autopilot".to_owned(), self.autopilot()),
-            ("the Job of the restore".to_owned(), self.restore_job()?),
-        ];
-        for ordinal in 0..PODS_MAX {
-            next.push((format!("node {ordinal} starts"), self.starts(ordinal)));
-            if self.has_old_nodes {
-                next.push((format!("node {ordinal} is invited without a quorum"), self.invites(ordinal)));
+        if self.setup.invites_without_quorum && self.leader().is_none() {
+            others.extend((0..PODS_MAX).filter_map(|pod| Event::InvitationWithoutQuorum(pod).to(self.invite(pod))));
+        }
+        if let Some(&change) = changes.get(self.changes_made).filter(|_| !self.spec.restore.is_by_plugin()) {
+            others.extend(Event::Change(change).to(self.changed(change)));
+        }
+        if self.faults_left > 0 {
+            for &fault in faults {
+                others.extend((0..fault.targets()).filter_map(|pod| Event::Fault(fault, pod).to(self.hit(fault, pod))));
             }
-        }
-        if let Some(change) = changes.get(self.changes_made) {
-            next.push((format!("{change:?}"), self.changed(*change)));
         }
         if self.drains_left > 0 {
             for ordinal in (0..PODS_MAX).filter(|ordinal| self.is_evictable(*ordinal, self.budget)) {
-                let mut drained = Self { drains_left: self.drains_left - 1, ..self.clone() };
-                drained.pods[ordinal] = None;
-                self.check_majority(&drained, &format!("a drain evicted pod {ordinal}"))?;
-                next.push((format!("a drain evicts pod {ordinal}"), drained));
+                others.push(self.drain(ordinal)?);
             }
         }
-        if self.faults_left > 0 {
-            let broken = Self { faults_left: self.faults_left - 1, ..self.clone() };
-            next.extend((0..PODS_MAX).map(|ordinal| (format!("node {ordinal} crashes"), broken.crashes(ordinal))));
-            next.extend((0..PODS_MAX).map(|ordinal| (format!("disk {ordinal} is lost"), broken.loses_disk(ordinal))));
-            if let Some((_, template)) = broken.set {
-                let set = Some((1, template));
-                next.push(("kubectl scale sts --replicas=1".to_owned(), Self { set, by_hand: true, ..broken }));
-            }
-        }
-        next.retain(|(_, model)| model != self);
-        Ok(next)
+        Ok(Transitions { expected, others })
     }
 
-    /// Lets every component act once.
-    pub fn round(&self) -> Result<Self, String> {
-        let mut model = self.clone();
-        for ordinal in 0..PODS_MAX {
-            model = model.starts(ordinal);
-        }
-        model.autopilot().operator()?.controller()?.restore_job()
+    /// What the components do without waiting, as far as the order allows it.
+    fn actions(&self, view: &View) -> Result<Vec<Transition>, Violation> {
+        let operator = self.reconcile(view)?.into_iter().map(|model| Transition { event: Event::Operator, model });
+        let restore = Event::Restore.to(self.restore(view)?);
+        let others = std::iter::once_with(|| Event::Finalizer.to(self.finalize()))
+            .chain(std::iter::once_with(|| Event::StatefulSetController.to(self.control_pods())))
+            .chain((0..PODS_MAX).map(|pod| Event::Kubelet(pod).to(self.run_kubelet(pod))))
+            .chain(std::iter::once_with(|| Event::Autopilot.to(self.autopilot(view))))
+            .flatten()
+            .chain(restore);
+        Ok(match self.setup.order {
+            Order::Any => others.chain(operator).collect(),
+            Order::OperatorFirst => operator.rev().chain(others).take(1).collect(),
+            Order::OperatorLast => others.chain(operator).take(1).collect(),
+        })
     }
 
-    fn changed(&self, change: Change) -> Self {
-        let mut model = Self { changes_made: self.changes_made + 1, ..self.clone() };
-        match change {
-            Change::GoodTemplate => model.template = 1,
-            Change::BadTemplate => model.template = BAD,
-            Change::Replicas(replicas) => model.replicas = replicas,
-            Change::Restore => model.restore = RestoreWish::Spec,
-            Change::Recreate => {
-                (model.set, model.record, model.operation, model.pods) = (None, None, None, [None; PODS_MAX]);
-                (model.is_reported, model.by_hand) = (false, false);
-            }
+    /// No component has anything to do, so it takes time or a person.
+    fn end_wait(&self, view: &View) -> Result<Option<Transition>, Violation> {
+        if self.matches_spec() {
+            return Self::check_end(view).map(|()| None);
         }
-        model
+        self.check_wait(view)?;
+        let later = self.notice_outage().or_else(|| self.give_up_member()).or_else(|| self.create_missing_claim());
+        if later.is_some() {
+            require(self.has_failed, "an operation waits for a timer, although nothing has failed")?;
+            return Ok(Event::TimePasses.to(later));
+        }
+        // The messages change at the progress deadline, and both kinds must help.
+        let progress = if self.setup.order == Order::OperatorLast { Progress::Stalled } else { Progress::Lasting };
+        Ok(Some(Transition { event: Event::Person, model: self.follow(&self.later_conditions(view, progress))? }))
     }
 
-    /// Whether the disruption budget allows to evict this pod.
-    pub(super) fn is_evictable(&self, ordinal: usize, budget: Option<usize>) -> bool {
-        let state = self.state();
-        let ready = state.pods.values().filter(|pod| pod.ready).count();
-        state.pods.get(&ordinal).is_some_and(|pod| !pod.ready || budget.is_none_or(|least| ready > least))
-    }
-
-    fn starts(&self, ordinal: usize) -> Self {
-        let mut model = self.clone();
-        if self.pods.iter().flatten().filter(|pod| pod.up).count() >= self.capacity {
-            return model;
-        }
-        if let Some(pod) = model.pods[ordinal].as_mut().filter(|pod| !pod.up && pod.template != BAD) {
-            pod.up = true;
-            if let Some(disk) = &mut model.disks[ordinal] {
-                disk.retired = false;
-            }
-        }
-        model
-    }
-
-    fn crashes(&self, ordinal: usize) -> Self {
-        let mut model = self.clone();
-        if let Some(pod) = &mut model.pods[ordinal] {
-            pod.up = false;
-        }
-        model
-    }
-
-    /// The pod restarts with an empty disk.
-    fn loses_disk(&self, ordinal: usize) -> Self {
-        let mut model = self.crashes(ordinal);
-        if model.disks[ordinal].is_some() {
-            model.generations[ordinal] += 1;
-            model.disks[ordinal] = Some(Disk { generation: model.generations[ordinal], ..Disk::default() });
-        }
-        model
-    }
-
-    /// The `StatefulSet` controller: removes surplus pods, and creates missing ones with their claims.
-    fn controller(&self) -> Result<Self, String> {
-        let Some((replicas, template)) = self.set else { return Ok(self.clone()) };
-        let mut model = self.clone();
-        for ordinal in 0..PODS_MAX {
-            if ordinal >= replicas {
-                model.pods[ordinal] = None;
-            } else if model.pods[ordinal].is_none() {
-                model.pods[ordinal] = Some(Pod { template, up: false });
-                if model.disks[ordinal].is_none() {
-                    model.generations[ordinal] += 1;
-                    model.disks[ordinal] = Some(Disk { generation: model.generations[ordinal], ..Disk::default() });
-                }
-            }
-        }
-        if !self.by_hand {
-            self.check_majority(&model, "the StatefulSet shrank")?;
-        }
-        Ok(model)
+    fn drain(&self, ordinal: usize) -> Result<Transition, Violation> {
+        let model = self.after(|model| {
+            model.delete_pod(ordinal);
+            model.has_failed = true;
+            model.drains_left -= 1;
+            model.budget = self.budget.filter(|_| model.drains_left > 0);
+        });
+        require(self.keeps_majority(&model), "the budget lets a drain evict a pod that the majority needs")?;
+        Ok(Transition { event: Event::Drain(ordinal), model })
     }
 }
