@@ -2,8 +2,8 @@
 # whose claim was deleted keeps its data until it is recycled. Sourced, never run.
 # shellcheck shell=bash disable=SC2034,SC2154 # lab.sh and the others set and use variables
 
-# volume_add NODE: adds a volume on that node.
-volume_add() { volume_publish "$(volume_folder "$1")" local 1Gi; }
+# volume_add NODE [CLASS]: adds a volume on that node.
+volume_add() { volume_publish "$(volume_folder "$1")" "${2:-local}" 1Gi; }
 
 # volume_add_expandable NODE: adds a file system of 256 MiB. It is in memory, so it is lost when the node is powered off.
 volume_add_expandable() {

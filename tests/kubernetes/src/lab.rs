@@ -26,6 +26,8 @@ pub const TIMEOUT: Duration = Duration::from_mins(2);
 pub const NODES: [&str; 3] = ["node1", "node2", "node3"];
 /// The number of free volumes on each node when a scenario begins: enough for four at the same time.
 const VOLUMES: usize = 9;
+/// A second storage class. Each scenario adds the volumes that it uses.
+pub const FAST_CLASS: &str = "fast";
 
 /// Upgrades the operator. Settings that follow replace all earlier ones.
 pub const HELM_UPGRADE: &str =
@@ -146,10 +148,12 @@ impl Lab {
             Api::<PersistentVolume>::all(self.client.clone()).list(&ListParams::default()).await.expect("volumes");
         let mut free = BTreeMap::from(NODES.map(|node| (node, 0)));
         for volume in volumes {
-            if volume
-                .status
-                .and_then(|status| status.phase)
-                .is_none_or(|phase| matches!(phase.as_str(), "Available" | "Pending"))
+            let is_local = volume.spec.is_some_and(|spec| spec.storage_class_name.as_deref() == Some("local"));
+            if is_local
+                && volume
+                    .status
+                    .and_then(|status| status.phase)
+                    .is_none_or(|phase| matches!(phase.as_str(), "Available" | "Pending"))
             {
                 let name = volume.metadata.name.unwrap_or_default();
                 free.entry(free.keys().find(|node| name.starts_with(**node)).copied().unwrap_or("node1"))
@@ -160,6 +164,14 @@ impl Lab {
             for _ in free..VOLUMES {
                 run_tool(&format!("volume add {node}"));
             }
+        }
+    }
+
+    /// Adds a volume of [`FAST_CLASS`] for each entry.
+    pub async fn add_fast_volumes(&self, nodes: &[&str]) {
+        let _preparing = PREPARING.lock().await;
+        for node in nodes {
+            run_tool(&format!("volume add-fast {node}"));
         }
     }
 
@@ -267,6 +279,10 @@ impl Lab {
         }
         let namespaces = self.namespaces.lock().clone();
         for namespace in namespaces {
+            // The lists above are cut, and may show only other scenarios.
+            let status =
+                format!("get ratelimitclusters --namespace {namespace} --output jsonpath={{.items[*].status}}");
+            eprintln!("== kubectl {status}\n{}", try_kubectl(&status, "").unwrap_or_else(|error| error));
             let words = format!(
                 "logs --namespace {namespace} --selector app.kubernetes.io/component=limiter --tail 25 --prefix"
             );

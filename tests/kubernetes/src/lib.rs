@@ -27,6 +27,7 @@ pub mod admin;
 pub mod audit_log;
 pub mod commands;
 pub mod lab;
+pub mod memory;
 pub mod namespace;
 pub mod network_policy;
 pub mod objects;
@@ -34,6 +35,7 @@ pub mod redis;
 pub mod s3;
 pub mod service_clients;
 pub mod stop_at_write;
+pub mod traffic;
 pub mod watcher;
 
 /// Polls `probe` until it returns `Ok`, and returns that value. Each poll costs the API server CPU time that the pods need,

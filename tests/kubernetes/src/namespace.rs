@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
-use super::commands::kubectl;
+use super::commands::{kubectl, try_kubectl};
 use super::objects::{HTTP_PORT, cluster, condition, has_condition};
 use crate::eventually;
 
@@ -192,6 +192,18 @@ impl<'a> TestNamespace<'a> {
     /// The uids of a cluster's pods, sorted by the pods' names.
     pub async fn pod_uids(&self, cluster: &str) -> Vec<String> {
         self.pods(cluster).await.into_iter().map(|pod| pod.metadata.uid.expect("every object has one")).collect()
+    }
+
+    /// The uids of a cluster's claims, sorted by the claims' names.
+    pub async fn claim_uids(&self, cluster: &str) -> Vec<String> {
+        self.claims(cluster).await.into_iter().map(|claim| claim.metadata.uid.expect("every object has one")).collect()
+    }
+
+    /// Sends the request with which a drain removes a pod.
+    pub fn try_evict(&self, pod: &str) -> Result<String, String> {
+        let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction", self.name);
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
+        try_kubectl(&format!("create --raw {path} --filename -"), &eviction.to_string())
     }
 
     /// Runs `kubectl` in this namespace, with arguments that must not contain spaces.

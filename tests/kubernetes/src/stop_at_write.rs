@@ -3,7 +3,7 @@
 //!
 //! A write has a name, for example `apply statefulsets edge of 3`, and two points: before it and after it. `STOPS`
 //! names a folder with three files. `passed` lists each point that a process has reached. `at` lists the points at
-//! which to stop. The first process that reaches such a point adds it to `stopped` and exits immediately, so the next
+//! which to stop, or is `all`. The first process that reaches such a point adds it to `stopped` and exits, so the next
 //! process gets further. Events and the lease have no points. Requests to limiters need none, because they happen
 //! between two writes.
 
@@ -40,8 +40,9 @@ pub struct StopAtWrite(Arc<Points>);
 #[derive(Debug)]
 struct Points {
     folder: PathBuf,
-    /// The points at which to stop, except those at which a process has stopped already.
     stop_at: HashSet<String>,
+    /// The points at which an earlier process has stopped.
+    stopped: HashSet<String>,
     passed: Mutex<HashSet<String>>,
 }
 
@@ -53,8 +54,9 @@ impl StopAtWrite {
             let text = fs::read_to_string(folder.join(file)).unwrap_or_default();
             text.lines().map(ToOwned::to_owned).collect()
         };
-        let stop_at = &lines("at") - &lines("stopped");
-        Ok(Self(Arc::new(Points { stop_at, folder, passed: Mutex::default() })))
+        let stop_at = lines("at");
+        let stopped = lines("stopped");
+        Ok(Self(Arc::new(Points { folder, stop_at, stopped, passed: Mutex::default() })))
     }
 }
 
@@ -119,7 +121,7 @@ impl Points {
             return Ok(());
         }
         self.append("passed", point)?;
-        if self.stop_at.contains(point) {
+        if (self.stop_at.contains(point) || self.stop_at.contains("all")) && !self.stopped.contains(point) {
             self.append("stopped", point)?;
             std::process::exit(EXIT_CODE);
         }

@@ -1,6 +1,7 @@
 //! Watches a cluster while a scenario changes it: the number of voters, the leaders, and the order in which pods are
 //! replaced.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +33,8 @@ pub struct Observations {
     pub operations: Vec<(String, String)>,
     /// Each leader, with its term.
     pub leaders: Vec<(String, i64)>,
+    /// Each reason that any condition had.
+    pub reasons: BTreeSet<String>,
     pub polls: usize,
     /// The resource version of the object that was observed last.
     version: Option<String>,
@@ -109,6 +112,7 @@ impl Observations {
         self.version.clone_from(&object.metadata.resource_version);
         let status = &object.data["status"];
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        self.reasons.extend(status["conditions"].as_array().into_iter().flatten().map(|it| text(&it["reason"])));
         let leader = text(&status["leader"]);
         if let Some(term) = status["term"].as_i64().filter(|_| !leader.is_empty()) {
             let leads = (leader.clone(), term);

@@ -93,6 +93,19 @@ pub async fn invalid_specs_are_refused_by_kubectl_create_and_apply(lab: &Lab) {
     }
 }
 
+pub async fn kubectl_explain_shows_no_empty_values_and_no_release_history(lab: &Lab) {
+    lab.install_operator().await;
+    let explain = async |field: &str| {
+        eventually(TIMEOUT, "the schema is published", async || try_kubectl(&format!("explain {field}"), "")).await
+    };
+    for field in ["rlc --recursive", "rlc.spec.service", "quotapolicy --recursive", "quotapolicy.spec"] {
+        let text = explain(field).await;
+        assert!(!text.contains("<no value>") && !text.contains("feature level"), "{text}");
+    }
+    let cpu = explain("rlc.spec.resources.limits.cpu").await;
+    assert!(cpu.contains("CPU, in cores"), "{cpu}");
+}
+
 pub async fn server_side_apply_replaces_count_by_as_a_whole(lab: &Lab) {
     lab.install_operator().await;
     let namespace = lab.create_namespace("count-by").await;

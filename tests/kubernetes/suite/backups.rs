@@ -152,6 +152,13 @@ pub async fn deleted_namespace_is_restored_from_the_last_scheduled_backup(lab: &
     lose_claims(lab, &namespace, "0 1 2").await;
     wait_for_other_cluster(&namespace, &restored_id).await;
     assert_restored(&namespace, &restored_id, 3).await;
+    // Nobody has asked for this restore, so the status must say to which state the cluster went back.
+    let newest = format!("s3://backups/{}", keys.iter().max().unwrap());
+    let names_backup = |edge: &Value| {
+        let restore = &edge["status"]["restore"];
+        if restore["file"] == newest && restore["backupTime"].is_string() { Ok(()) } else { Err(restore.to_string()) }
+    };
+    namespace.wait_for(TIMEOUT, EDGE, &format!("names {newest} and its time"), names_backup).await;
 }
 
 /// Deletes the claims and pods with these numbers.

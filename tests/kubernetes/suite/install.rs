@@ -110,6 +110,13 @@ pub async fn namespace_editors_may_write_policies_but_no_clusters(lab: &Lab) {
     assert!(may("edit", "create", "quotaoverrides") && may("edit", "create", "quotabindings"));
     assert!(may("edit", "create", "quotapolicies") && !may("edit", "create", "ratelimitclusters"));
     assert!(may("admin", "create", "quotapolicies") && may("admin", "list", "ratelimitclusters"));
+
+    let mut paused = cluster("edge", 1);
+    paused["spec"]["paused"] = true.into();
+    namespace.apply(&paused).await;
+    let scale = |role| try_kubectl(&format!("--namespace editors --as {role} scale rlc edge --replicas 3"), "");
+    assert!(scale("edit").unwrap_err().contains("Forbidden"));
+    scale("admin").unwrap();
 }
 
 pub async fn operator_of_one_namespace_needs_permissions_only_there(lab: &Lab) {
@@ -209,7 +216,7 @@ fn indented_commands(text: &str) -> Vec<String> {
 }
 
 /// Every container of a limiter's pod that was ever started: the pod, the container, and its number of restarts.
-async fn containers(namespace: &TestNamespace<'_>) -> Vec<(String, String, i32)> {
+pub async fn containers(namespace: &TestNamespace<'_>) -> Vec<(String, String, i32)> {
     let set = namespace.api::<StatefulSet>().get("edge").await.unwrap();
     assert_eq!(set.status.map(|status| status.replicas), Some(3));
     let pods = namespace.pods("edge").await.into_iter();
@@ -221,17 +228,17 @@ async fn containers(namespace: &TestNamespace<'_>) -> Vec<(String, String, i32)>
 }
 
 /// Changes of a cluster that replace no pod. An operator reacts to each of them with an updated status.
-struct ClusterChanges<'a> {
+pub struct ClusterChanges<'a> {
     namespace: &'a TestNamespace<'a>,
     count: usize,
 }
 
 impl<'a> ClusterChanges<'a> {
-    fn new(namespace: &'a TestNamespace<'a>) -> Self {
+    pub fn new(namespace: &'a TestNamespace<'a>) -> Self {
         Self { namespace, count: 0 }
     }
 
-    async fn assert_reconciled(&mut self) {
+    pub async fn assert_reconciled(&mut self) {
         self.count += 1;
         let patch = format!("{{\"spec\":{{\"allowedNamespaces\":[\"shop-{}\"]}}}}", self.count);
         self.namespace.kubectl(&format!("patch ratelimitcluster edge --type merge --patch {patch}"));

@@ -10,13 +10,13 @@ use kube::Api;
 use kube::api::DeleteParams;
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::{documented_duration, figure};
-use quorate_kubernetes_tests::commands::{kubectl, run_shell, run_tool, start_operator, stop_operator, try_kubectl};
+use quorate_kubernetes_tests::commands::{kubectl, run_shell, run_tool, start_operator, stop_operator};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{HELM_UPGRADE, Lab};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{NAMESPACE, OPERATOR, cluster, has_condition};
 use quorate_kubernetes_tests::watcher::Watcher;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_mins(4);
 const QUOTA: u64 = 100;
@@ -182,18 +182,13 @@ pub async fn drain_after_a_lost_disk_is_refused_and_the_quorum_survives(lab: &La
         })
         .await;
     };
-    let evict = |pod: &str| {
-        let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction", namespace.name());
-        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
-        try_kubectl(&format!("create --raw {path} --filename -"), &eviction.to_string())
-    };
     wait_for_budget((2, 1)).await;
 
     namespace.api::<PersistentVolumeClaim>().delete("data-edge-0", &DeleteParams::default()).await.unwrap();
     namespace.api::<Pod>().delete("edge-0", &DeleteParams::default()).await.unwrap();
     wait_for_budget((3, 0)).await;
     for pod in ["edge-1", "edge-2"] {
-        let refused = evict(pod).expect_err("the majority needs this pod");
+        let refused = namespace.try_evict(pod).expect_err("the majority needs this pod");
         assert!(refused.contains("disruption budget"), "{refused}");
     }
     unknown += use_quota(&namespace, 20).await;

@@ -19,22 +19,28 @@ use quorate_harness::cluster::{checks_durations, figure, is_nightly};
 use quorate_kubernetes_tests::lab::Lab;
 use tokio::runtime::Runtime;
 
+mod account_warnings;
 mod admission;
 mod at_rest;
 mod backups;
 mod bindings;
 mod capacity;
+mod company_rules;
+mod dead_nodes;
 mod delete;
 mod envoy_gateway;
+mod flood;
 mod foreign_objects;
 mod install;
 mod losses;
 mod metrics;
+mod operator_upgrade;
 mod overrides;
 mod permissions;
 mod plugin;
 mod policies;
 mod redis_protocol;
+mod replacements;
 mod scale;
 mod security;
 mod shell;
@@ -71,6 +77,11 @@ const FIRST: &[Scenario] = &scenarios![install::readme_commands_start_a_cluster_
 const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     [nightly] plugin::kubectl_plugin_finds_mistakes_explains_and_operates needs "this repository's chart as release quorate",
     backups::deleted_namespace_is_restored_from_the_last_scheduled_backup needs "an S3 server on one of its nodes",
+    [nightly] replacements::three_members_move_to_another_storage_class needs "volumes that are created in advance",
+    [nightly] replacements::three_members_move_to_another_node_pool needs "volumes that are created in advance",
+    [nightly] replacements::only_member_moves_to_another_storage_class needs "volumes that are created in advance",
+    [nightly] replacements::only_member_moves_to_another_node_pool needs "volumes that are created in advance",
+    [nightly] replacements::only_copy_on_a_deleted_claim_is_not_evicted_and_is_saved,
     [nightly] redis_protocol::port_is_opened_and_closed_under_load_no_request_fails,
     [nightly] backups::backups_to_a_claim_are_pruned_and_restored needs "the disks of its nodes",
     [nightly] backups::optional_restore_starts_empty_and_later_restores_lost_claims needs "the disks of its nodes",
@@ -91,6 +102,11 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     [nightly] scale::even_number_of_pods_has_an_odd_number_of_voters,
     [nightly] scale::cluster_scaled_to_one_and_back_under_load_no_request_fails,
     scale::upgrade_under_load_fails_no_request_and_replaces_the_leader_last,
+    replacements::leader_is_replaced_by_one_command_under_load_no_request_fails,
+    [nightly] scale::rollout_restart_replaces_each_pod_once_no_request_fails,
+    [nightly] company_rules::required_label_is_inherited_and_a_limit_range_bounds_the_counters,
+    [nightly] scale::reverted_scale_up_and_named_class_change_no_pod_or_volume needs "exactly three nodes",
+    [nightly] account_warnings::renamed_balance_is_reported_by_apply_get_and_an_event,
     [nightly] scale::deleted_pod_serves_for_a_drain_delay_beyond_the_default_grace_period,
     [nightly] stuck_pods::misspelt_storage_class_is_named_and_can_be_corrected,
     [nightly] slips::misspelt_cluster_and_replaced_policy_keep_the_use,
@@ -112,6 +128,7 @@ const SIDE_BY_SIDE: &[Scenario] = &scenarios![
     security::stranger_changes_neither_policies_nor_members,
     admission::specs_are_accepted_or_refused_as_the_tables_say,
     admission::invalid_specs_are_refused_by_kubectl_create_and_apply,
+    [nightly] admission::kubectl_explain_shows_no_empty_values_and_no_release_history,
     admission::server_side_apply_replaces_count_by_as_a_whole,
     [nightly] admission::policy_of_a_newer_operator_is_reported_and_stays_in_force,
     [nightly] foreign_objects::existing_service_is_left_unchanged_and_the_cluster_waits,
@@ -128,6 +145,11 @@ const ALONE: &[Scenario] = &scenarios![
     [nightly] losses::operator_is_down_decisions_continue_and_it_repairs_later,
     [nightly] losses::second_operator_takes_over_when_the_first_is_deleted_or_killed needs "killed processes",
     [nightly] stops::operator_stopped_at_any_write_reaches_the_same_state,
+    [nightly] stops::replacement_stopped_at_each_write_deletes_no_volume_of_a_member needs "volumes that are created in advance",
+    [nightly] dead_nodes::member_of_a_node_without_power_is_replaced_by_one_command needs "nodes that fail",
+    [nightly] dead_nodes::member_of_an_isolated_node_is_replaced_and_never_votes_again needs "nodes that fail",
+    [nightly] flood::new_clients_get_503_and_no_pod_exceeds_its_memory_limit needs "the processes of its nodes",
+    [nightly] operator_upgrade::operator_that_has_lost_its_keys_reports_no_lost_quorum,
     [nightly] policies::restarted_operator_writes_nothing_if_nothing_changed,
     security::plain_cluster_is_encrypted_and_rotated_under_load_no_request_fails,
     [nightly] metrics::service_monitor_selects_the_service_with_operator_metrics,
@@ -135,6 +157,7 @@ const ALONE: &[Scenario] = &scenarios![
     [nightly] policies::two_thousand_policies_on_one_cluster_are_enforced needs "the audit log of the API server",
     [nightly] overrides::twenty_thousand_overrides_fit_the_default_memory_limit needs "the processes of its nodes",
     [nightly] backups::failing_backups_are_named_and_a_correction_takes_effect needs "an S3 server on one of its nodes",
+    [nightly] operator_upgrade::upgrade_and_rollback_restart_no_pod_and_replace_no_volume needs "CRDs that it may delete",
     [nightly] slips::deleted_installation_comes_back_with_the_use,
     // Must be last: it reports every permission that no other scenario has used.
     [nightly] permissions::operator_has_no_unused_permissions needs "the audit log of the API server",

@@ -10,6 +10,7 @@ use quorate_harness::cluster::{figure, pause};
 use quorate_kubernetes_tests::commands::{kubectl, operator_metric, wait_for_operator};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
+use quorate_kubernetes_tests::memory::peak_mebibytes;
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{cluster, policy, quota_override};
 use serde_json::{Value, json};
@@ -200,14 +201,7 @@ async fn wait_for_count(namespace: &TestNamespace<'_>, count: u64) {
 fn operator_peak_mib(pod: &Value) -> u64 {
     let container = &pod["status"]["containerStatuses"][0];
     assert_eq!(container["restartCount"], 0, "{container}");
-    let id = container["containerID"].as_str().and_then(|id| id.rsplit('/').next()).unwrap();
-    let peak_kib = |process: std::fs::DirEntry| {
-        let read = |file: &str| std::fs::read_to_string(process.path().join(file)).ok();
-        let status = read("cgroup").filter(|groups| groups.contains(id)).and_then(|_| read("status"))?;
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse::<u64>().ok())
-    };
-    let peak =
-        std::fs::read_dir("/proc").unwrap().flatten().filter_map(peak_kib).max().expect("the operator's process") >> 10;
+    let peak = peak_mebibytes(pod);
     let limit = pod["spec"]["containers"][0]["resources"]["limits"]["memory"].as_str().unwrap();
     assert!(peak < limit.trim_end_matches("Mi").parse().unwrap(), "{peak} MiB of {limit}");
     peak

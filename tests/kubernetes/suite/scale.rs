@@ -15,6 +15,7 @@ use quorate_kubernetes_tests::objects::{
     HTTP_PORT, VERSION, cluster, cluster_for_clients, has_condition, healthy_voters, next_version,
 };
 use quorate_kubernetes_tests::service_clients::ServiceClients;
+use quorate_kubernetes_tests::traffic::Traffic;
 use quorate_kubernetes_tests::watcher::Watcher;
 use serde_json::{Value, json};
 
@@ -205,6 +206,36 @@ pub async fn manually_scaled_statefulset_is_restored(lab: &Lab) {
     .await;
     namespace.wait_until_reconciled(TIMEOUT, "edge").await;
     assert_eq!(voters(&namespace).await["current"], 3);
+}
+
+pub async fn reverted_scale_up_and_named_class_change_no_pod_or_volume(lab: &Lab) {
+    let mut edge = cluster("edge", 3);
+    edge["spec"]["placement"] = json!({"spread": "Required"});
+    let namespace = lab.create_cluster_from("reverted", &edge, "load", QUOTA, TIMEOUT).await;
+    let pods = namespace.pod_uids("edge").await;
+    let claims = namespace.claim_uids("edge").await;
+    // No node is left for a fourth pod, so its claim never gets a volume.
+    namespace.patch_spec("edge", &json!({"replicas": 4})).await;
+    namespace.kubectl("wait --for=create pod/edge-3 --timeout=2m");
+    for fields in [json!({"replicas": 3}), json!({"storage": {"storageClassName": "local"}})] {
+        update(&namespace, &fields).await;
+        assert_eq!(namespace.pod_uids("edge").await, pods, "{fields}");
+        assert_eq!(namespace.claim_uids("edge").await, claims, "{fields}");
+    }
+}
+
+pub async fn rollout_restart_replaces_each_pod_once_no_request_fails(lab: &Lab) {
+    let namespace = create_for_clients(lab, "restart").await;
+    let before = namespace.pod_uids("edge").await;
+    let watcher = Watcher::start(&namespace, "edge").await;
+    let traffic = Traffic::start(&namespace).await;
+    namespace.kubectl("rollout restart statefulset edge");
+    namespace.wait_for_condition(TIMEOUT, ("RateLimitCluster", "edge"), "Progressing", "True").await;
+    namespace.wait_until_reconciled(TIMEOUT, "edge").await;
+    traffic.assert_exact("kubectl rollout restart").await;
+    assert!(namespace.pod_uids("edge").await.iter().all(|uid| !before.contains(uid)), "all pods are new");
+    let observed = watcher.stop().await;
+    assert_eq!(observed.operations.len(), 3, "{observed:?}");
 }
 
 pub async fn deleted_pod_serves_for_a_drain_delay_beyond_the_default_grace_period(lab: &Lab) {

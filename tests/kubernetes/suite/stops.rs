@@ -5,22 +5,29 @@ use std::fs::{File, read_to_string, write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt as _;
+use quorate_harness::client::Client;
 use quorate_harness::cluster::figure;
 use quorate_kubernetes_tests::commands::{start_operator, stop_operator};
 use quorate_kubernetes_tests::eventually;
-use quorate_kubernetes_tests::lab::Lab;
+use quorate_kubernetes_tests::lab::{Lab, NODES};
 use quorate_kubernetes_tests::namespace::TestNamespace;
 use quorate_kubernetes_tests::objects::{cluster, healthy_voters, next_version, policy};
 use quorate_kubernetes_tests::stop_at_write::EXIT_CODE;
+use quorate_kubernetes_tests::traffic::Traffic;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
+use crate::replacements::{change_class, cluster_with_long_timers};
+
+/// The name of a pod follows.
+const BEFORE_DELETION: &str = "before delete persistentvolumeclaims data-";
 const TIMEOUT: Duration = Duration::from_mins(5);
 /// The number of points at which it stops, unless `STOP_AT` is `all`. A seed selects them, and `STOP_AT` can set it.
 const POINTS: usize = 8;
@@ -114,17 +121,24 @@ fn lines(folder: &Path, file: &str) -> Vec<String> {
 
 /// Restarts the operator each time it stops at a point. Returns if it exits for another reason.
 async fn run_operator(namespace: &str, folder: &Path) -> String {
-    let program = Path::new(env!("CARGO_BIN_EXE_quorate-operator-that-stops"));
     loop {
-        let log = folder.join("log");
-        let mut process = Command::new(program);
-        process.args(["--leader-election", "false", "--metrics-port", "0", "--watch-namespaces", namespace]);
-        process.env("STOPS", folder).stderr(File::create(&log).unwrap()).kill_on_drop(true);
-        let exited = process.status().await.unwrap_or_else(|error| panic!("{}: {error}", program.display()));
-        if exited.code() != Some(EXIT_CODE) {
-            return format!("the operator exited by itself: {exited}\n{}", read_to_string(log).unwrap_or_default());
+        if let Err(error) = run_until_stop(namespace, folder).await {
+            return error;
         }
     }
+}
+
+async fn run_until_stop(namespace: &str, folder: &Path) -> Result<(), String> {
+    let program = Path::new(env!("CARGO_BIN_EXE_quorate-operator-that-stops"));
+    let log = folder.join("log");
+    let mut process = Command::new(program);
+    process.args(["--leader-election", "false", "--metrics-port", "0", "--watch-namespaces", namespace]);
+    process.env("STOPS", folder).stderr(File::create(&log).unwrap()).kill_on_drop(true);
+    let exited = process.status().await.unwrap_or_else(|error| panic!("{}: {error}", program.display()));
+    if exited.code() == Some(EXIT_CODE) {
+        return Ok(());
+    }
+    Err(format!("the operator exited by itself: {exited}\n{}", read_to_string(log).unwrap_or_default()))
 }
 
 async fn states(namespace: &TestNamespace<'_>) -> Vec<Value> {
@@ -177,4 +191,48 @@ async fn state(namespace: &TestNamespace<'_>) -> Value {
         "pods": pods.collect::<Vec<_>>(),
         "claims": claims.collect::<Vec<_>>(),
     })
+}
+
+/// A change of the storage class contains every write of a replacement.
+pub async fn replacement_stopped_at_each_write_deletes_no_volume_of_a_member(lab: &Lab) {
+    lab.install_operator().await;
+    lab.add_fast_volumes(&NODES.repeat(2)).await;
+    stop_operator();
+    join_all([1, 3].map(|replicas| replace_with_stops(lab, replicas))).await;
+    start_operator();
+}
+
+async fn replace_with_stops(lab: &Lab, replicas: usize) {
+    let namespace = lab.create_namespace(&format!("stops-{replicas}")).await;
+    let folder = tempfile::tempdir().unwrap();
+    let edge = cluster_with_long_timers(replicas);
+    tokio::select! {
+        () = Traffic::create_cluster(&namespace, &edge) => {}
+        exited = run_operator(namespace.name(), folder.path()) => panic!("{exited}"),
+    }
+    write(folder.path().join("at"), "all").unwrap();
+    let traffic = Traffic::start(&namespace).await;
+    tokio::select! {
+        () = change_class(&namespace, replicas) => {}
+        () = check_each_stop(&namespace, folder.path()) => {}
+    }
+    let stopped = lines(folder.path(), "stopped");
+    // A cluster of one also deletes the claim of its additional pod.
+    assert_eq!(stopped.iter().filter(|point| point.starts_with(BEFORE_DELETION)).count(), replicas.max(2));
+    traffic.assert_exact(&format!("cluster of {replicas} replaced with {} stops", stopped.len())).await;
+}
+
+/// Never returns. Whenever the operator was about to delete a claim, asks the nodes whether its member has left.
+async fn check_each_stop(namespace: &TestNamespace<'_>, folder: &Path) {
+    let service = namespace.service("edge").await;
+    loop {
+        run_until_stop(namespace.name(), folder).await.unwrap();
+        let stopped = lines(folder, "stopped");
+        let point = stopped.last().unwrap();
+        println!("{}: {point}", namespace.name());
+        if let Some(pod) = point.strip_prefix(BEFORE_DELETION) {
+            let members = Client::new(service).cluster_status().await.unwrap().members;
+            assert!(!members.is_empty() && members.iter().all(|member| member.name != pod), "{point}: {members:?}");
+        }
+    }
 }

@@ -39,7 +39,6 @@ pub async fn misspelt_storage_class_is_named_and_can_be_corrected(lab: &Lab) {
     assert_degraded(&namespace, r#""lokal" not found"#).await;
     namespace.apply(&cluster("edge", 1)).await;
     namespace.wait_until_reconciled(TIMEOUT, "edge").await;
-    assert!(namespace.try_apply(&edge).await.unwrap_err().contains("class of existing volumes cannot change"));
 }
 
 pub async fn quota_volume_size_and_secret_are_named(lab: &Lab) {
