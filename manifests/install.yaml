@@ -56,6 +56,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Enforced')].reason
       name: Reason
       type: string
+    - jsonPath: .status.warnings[0].reason
+      name: Warnings
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -72,20 +75,14 @@ spec:
             description: Which requests of a gateway are counted in a domain, and where their keys and costs come from.
             properties:
               allowUnmetered:
-                description: |-
-                  Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be
-                  read, and charges each its `reserve`. By default they are refused.
+                description: Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be read, and charges each its `reserve`. By default they are refused.
                 type: boolean
               askForUsage:
-                description: |-
-                  Only with a cost from `ModelUsage`. By default the node adds `stream_options.include_usage` to streamed completions, so
-                  that they report their tokens. `false` is for backends that refuse this field.
+                description: Only with a cost from `ModelUsage`. By default the node adds `stream_options.include_usage` to streamed completions, so that they report their tokens. `false` is for backends that refuse this field.
                 nullable: true
                 type: boolean
               clusterRef:
-                description: |-
-                  The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored
-                  in files.
+                description: The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -94,9 +91,7 @@ spec:
                     minLength: 1
                     type: string
                   namespace:
-                    description: |-
-                      The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's
-                      namespace.
+                    description: The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's namespace.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -105,9 +100,7 @@ spec:
                 - name
                 type: object
               costs:
-                description: |-
-                  What a request costs besides its hit. Costs that come from the response are reserved when the request arrives, and
-                  settled when the response ends.
+                description: What a request costs besides its hit. Costs that come from the response are reserved when the request arrives, and settled when the response ends.
                 items:
                   description: 'A cost of each request: an amount that is read from its response, or a constant one.'
                   properties:
@@ -119,9 +112,7 @@ spec:
                       nullable: true
                       type: integer
                     from:
-                      description: |-
-                        The source of the real cost: `ModelUsage` reads the tokens of a language model, `ResponseJson` a JSON body or the last
-                        event that has the pointer, and `ResponseHeader` a header of the response. A `Constant` is charged with the hit.
+                      description: 'The source of the real cost: `ModelUsage` reads the tokens of a language model, `ResponseJson` a JSON body or the last event that has the pointer, and `ResponseHeader` a header of the response. A `Constant` is charged with the hit.'
                       enum:
                       - ResponseJson
                       - ResponseHeader
@@ -129,17 +120,13 @@ spec:
                       - Constant
                       type: string
                     name:
-                      description: |-
-                        For `ModelUsage` the tokens to count: `total` (the default), `input`, `output` or `cached`. For `ResponseJson` a JSON pointer
-                        such as `/usage/total_tokens`, and for `ResponseHeader` the header's name.
+                      description: 'For `ModelUsage` the tokens to count: `total` (the default), `input`, `output` or `cached`. For `ResponseJson` a JSON pointer such as `/usage/total_tokens`, and for `ResponseHeader` the header''s name.'
                       maxLength: 256
                       minLength: 1
                       nullable: true
                       type: string
                     reserve:
-                      description: |-
-                        The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read. Every cost but a
-                        `Constant` needs it.
+                      description: The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read. Every cost but a `Constant` needs it.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 1.0
@@ -159,9 +146,7 @@ spec:
                       nullable: true
                       type: integer
                     weights:
-                      description: |-
-                        For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that
-                        begins the name in the response applies. One row must have no `model`.
+                      description: 'For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that begins the name in the response applies. One row must have no `model`.'
                       items:
                         description: What one token of some models costs. Each weight is rounded to a millionth of the unit.
                         properties:
@@ -278,9 +263,7 @@ spec:
                 - message: has more than 128 bytes; give at most 128
                   rule: bytes(self).size() <= 128
               failOpen:
-                description: |-
-                  `true` makes the gateway admit requests when it can reach no node. For requests that a node cannot decide in time,
-                  see the policies' `onUnavailable`. Ignored in files.
+                description: '`true` makes the gateway admit requests when it can reach no node. For requests that a node cannot decide in time, see the policies'' `onUnavailable`. Ignored in files.'
                 type: boolean
               keys:
                 description: The entries of the descriptor that each request makes.
@@ -288,10 +271,7 @@ spec:
                   description: An entry of the descriptor, and where its value comes from.
                   properties:
                     from:
-                      description: |-
-                        The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the `HeaderDigest`
-                        of a secret header, the client's `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without
-                        the port, the `Route` as `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
+                      description: 'The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the `HeaderDigest` of a secret header, the client''s `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without the port, the `Route` as `namespace/name`, or a `Constant`. A missing claim or header is an empty value.'
                       enum:
                       - Claim
                       - Header
@@ -356,9 +336,7 @@ spec:
                 - key
                 x-kubernetes-list-type: map
               targetRefs:
-                description: |-
-                  The routes whose requests are counted: whole `HTTPRoute`s of this namespace. A route can have only one binding.
-                  Without routes, a gateway must name the binding itself.
+                description: 'The routes whose requests are counted: whole `HTTPRoute`s of this namespace. A route can have only one binding. Without routes, a gateway must name the binding itself.'
                 items:
                   description: A route in the binding's namespace.
                   properties:
@@ -530,9 +508,7 @@ spec:
                 maxItems: 16
                 type: array
               conditions:
-                description: |-
-                  `Accepted`, `Enforced` and `Verified`, which are true only if they are true for all routes; `Reconciling` or
-                  `Stalled` while the binding is not enforced.
+                description: '`Accepted`, `Enforced` and `Verified`, which are true only if they are true for all routes; `Reconciling` or `Stalled` while the binding is not enforced.'
                 items:
                   properties:
                     lastTransitionTime:
@@ -585,9 +561,7 @@ spec:
                 nullable: true
                 type: string
               warnings:
-                description: |-
-                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the cluster has not
-                  accepted the binding.
+                description: The warnings in the messages of the conditions, for programs. Absent if there are none, or if the cluster has not accepted the binding.
                 items:
                   description: Something in an accepted object that may not work as intended.
                   properties:
@@ -596,17 +570,7 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: |-
-                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-                        removed `accounts` or `overflowTo`, or lowered `keepPeriods`.
-                        `CountsNothing`: no policy counts the binding's requests.
-                        `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
-                        precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
-                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
-                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
-                        `Unverified`: the operator cannot read something that could break a route of the binding.
-                        `LikelyMistake`: anything else. Later versions may add reasons.
+                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -665,6 +629,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Enforced')].reason
       name: Reason
       type: string
+    - jsonPath: .status.warnings[0].reason
+      name: Warnings
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -684,9 +651,7 @@ spec:
                 description: '`true` exempts these requests from the policy: it neither counts nor denies them.'
                 type: boolean
               expiresAt:
-                description: |-
-                  The time from which it has no effect, in RFC 3339, such as `2027-01-31T00:00:00Z`. The object stays until it is
-                  deleted.
+                description: The time from which it has no effect, in RFC 3339, such as `2027-01-31T00:00:00Z`. The object stays until it is deleted.
                 format: date-time
                 maxLength: 64
                 nullable: true
@@ -727,7 +692,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     soft:
-                      description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+                      description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing.
                       nullable: true
                       type: boolean
                     startsOn:
@@ -771,9 +736,7 @@ spec:
               match:
                 description: Conditions that must all hold within the descriptor that matched the policy. At least one must be without `not`.
                 items:
-                  description: |-
-                    A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
-                    and `any`.
+                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -783,9 +746,7 @@ spec:
                       - message: can only be true; leave the entry out to match without this key
                         rule: self
                     cidr:
-                      description: |-
-                        The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
-                        length stands for itself.
+                      description: The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a length stands for itself.
                       items:
                         maxLength: 49
                         pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
@@ -829,10 +790,7 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: |-
-                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
-                        final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
-                        feature level 6.
+                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -881,9 +839,7 @@ spec:
                 - name
                 type: object
               priority:
-                description: |-
-                  Of the overrides that match a request, those with the highest priority come first, however specific the others
-                  are. Defaults to 0, and may be negative. Needs feature level 4.
+                description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -964,9 +920,7 @@ spec:
                 nullable: true
                 type: integer
               warnings:
-                description: |-
-                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the override is not
-                  accepted.
+                description: The warnings in the messages of the conditions, for programs. Absent if there are none, or if the override is not accepted.
                 items:
                   description: Something in an accepted object that may not work as intended.
                   properties:
@@ -975,17 +929,7 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: |-
-                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-                        removed `accounts` or `overflowTo`, or lowered `keepPeriods`.
-                        `CountsNothing`: no policy counts the binding's requests.
-                        `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
-                        precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
-                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
-                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
-                        `Unverified`: the operator cannot read something that could break a route of the binding.
-                        `LikelyMistake`: anything else. Later versions may add reasons.
+                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -1041,6 +985,9 @@ spec:
     - jsonPath: .status.deniedRequests
       name: Denied
       type: integer
+    - jsonPath: .status.warnings[0].reason
+      name: Warnings
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1057,15 +1004,11 @@ spec:
             description: How many requests a client may make, and what happens beyond that.
             properties:
               accounts:
-                description: |-
-                  Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period.
-                  Accounts can be listed and adjusted. Needs feature level 4.
+                description: 'Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period. Accounts can be listed and adjusted.'
                 nullable: true
                 properties:
                   grace:
-                    description: |-
-                      For how long an ended period still takes reports and adjustments with a `time` in it, and is not final. At most
-                      7d, and at most one period of each calendar limit. With it, an account keeps one more period. Defaults to 0s.
+                    description: For how long an ended period still takes reports and adjustments with a `time` in it, and is not final. At most 7d, and at most one period of each calendar limit. With it, an account keeps one more period. Defaults to 0s.
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1124,9 +1067,7 @@ spec:
                 - key
                 x-kubernetes-list-type: map
               clusterRef:
-                description: |-
-                  The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
-                  in files.
+                description: The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -1135,9 +1076,7 @@ spec:
                     minLength: 1
                     type: string
                   namespace:
-                    description: |-
-                      The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's
-                      namespace.
+                    description: The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's namespace.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -1147,9 +1086,7 @@ spec:
                 type: object
               consistency:
                 default: Exact
-                description: |-
-                  Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a
-                  second: much faster, and still never more than the limit.
+                description: 'Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a second: much faster, and still never more than the limit.'
                 enum:
                 - Exact
                 - Leased
@@ -1157,9 +1094,7 @@ spec:
               countBy:
                 default:
                 - client_id
-                description: |-
-                  The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match.
-                  An empty list makes one counter for all requests, and needs feature level 6.
+                description: The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match. An empty list makes one counter for all requests.
                 items:
                   maxLength: 256
                   minLength: 1
@@ -1190,10 +1125,7 @@ spec:
                 - Disabled
                 type: string
               keepUseFor:
-                description: |-
-                  For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same
-                  name that is created in that time continues from there. With 0s, deleting the policy resets all its clients.
-                  Defaults to 35d with `accounts`, and otherwise to 0s. Needs version 0.4 on all members.
+                description: For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same name that is created in that time continues from there. With 0s, deleting the policy resets all its clients. Defaults to 35d with `accounts`, and otherwise to 0s.
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1208,10 +1140,7 @@ spec:
                   properties:
                     algorithm:
                       default: SlidingWindow
-                      description: |-
-                        How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
-                        any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
-                        calendar), `Concurrency` (slots that reservations take), `Balance` (never resets; needs `accounts`).
+                      description: 'How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the calendar), `Concurrency` (slots that reservations take), `Balance` (never resets; needs `accounts`).'
                       enum:
                       - FixedWindow
                       - SlidingWindow
@@ -1221,9 +1150,7 @@ spec:
                       - Balance
                       type: string
                     blockFor:
-                      description: |-
-                        A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`,
-                        `SlidingWindow` and `TokenBucket`. Needs feature level 6.
+                      description: 'A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`, `SlidingWindow` and `TokenBucket`.'
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1239,9 +1166,7 @@ spec:
                       nullable: true
                       type: integer
                     holdTimeout:
-                      description: |-
-                        The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being
-                        renewed. If a client vanishes, its slots are free again after that.
+                      description: The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being renewed. If a client vanishes, its slots are free again after that.
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1250,9 +1175,7 @@ spec:
                       - message: is out of bounds; give 1s to 24h
                         rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''1s'') && duration(self) <= duration(''24h'')'
                     limit:
-                      description: |-
-                        Hits per window, or slots for `Concurrency`; 0 denies everything. For a `Balance`, the amount with which a new
-                        account starts.
+                      description: Hits per window, or slots for `Concurrency`; 0 denies everything. For a `Balance`, the amount with which a new account starts.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 0.0
@@ -1265,9 +1188,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     overflowTo:
-                      description: |-
-                        The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken
-                        once: from what is left of the period, and the rest from the balance.
+                      description: 'The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken once: from what is left of the period, and the rest from the balance.'
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -1281,15 +1202,12 @@ spec:
                       - Week
                       - Month
                       - Year
-                      nullable: true
                       type: string
                     soft:
-                      description: '`true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing. Needs feature level 4.'
+                      description: '`true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing.'
                       type: boolean
                     startsOn:
-                      description: |-
-                        The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1
-                        (Monday) to 7. Defaults to 1.
+                      description: 'The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1 (Monday) to 7. Defaults to 1.'
                       format: int64
                       maximum: 31.0
                       minimum: 1.0
@@ -1305,9 +1223,7 @@ spec:
                       - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
                         rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     unit:
-                      description: |-
-                        The limit counts a request's cost in this unit, such as `tokens`, instead of its hits. Letters, digits, `.`, `_`
-                        and `-`. Not for `Concurrency`. Needs feature level 4.
+                      description: The limit counts a request's cost in this unit, such as `tokens`, instead of its hits. Letters, digits, `.`, `_` and `-`. Not for `Concurrency`.
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -1389,13 +1305,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               match:
-                description: |-
-                  Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the
-                  domain that has the `countBy` keys.
+                description: Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the domain that has the `countBy` keys.
                 items:
-                  description: |-
-                    A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
-                    and `any`.
+                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -1405,9 +1317,7 @@ spec:
                       - message: can only be true; leave the entry out to match without this key
                         rule: self
                     cidr:
-                      description: |-
-                        The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
-                        length stands for itself.
+                      description: The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a length stands for itself.
                       items:
                         maxLength: 49
                         pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
@@ -1451,10 +1361,7 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: |-
-                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
-                        final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
-                        feature level 6.
+                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -1499,17 +1406,13 @@ spec:
                 - Allow
                 type: string
               overdraft:
-                description: |-
-                  What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and
-                  charges everything: for costs that are known only afterwards.
+                description: 'What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and charges everything: for costs that are known only afterwards.'
                 enum:
                 - Deny
                 - Allow
                 type: string
               overrides:
-                description: |-
-                  Different limits for more specific matches. Of those with the highest priority, the most specific override
-                  applies; an exact value precedes the longest prefix. For more than a few clients, use `QuotaOverride` objects.
+                description: Different limits for more specific matches. Of those with the highest priority, the most specific override applies; an exact value precedes the longest prefix. For more than a few clients, use `QuotaOverride` objects.
                 items:
                   description: Different limits for more specific matches.
                   properties:
@@ -1551,7 +1454,7 @@ spec:
                             minLength: 1
                             type: string
                           soft:
-                            description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+                            description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing.
                             nullable: true
                             type: boolean
                           startsOn:
@@ -1592,9 +1495,7 @@ spec:
                     match:
                       description: Conditions that must all hold within the descriptor that matched the policy.
                       items:
-                        description: |-
-                          A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
-                          and `any`.
+                        description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                         properties:
                           any:
                             description: '`true` matches every value.'
@@ -1604,9 +1505,7 @@ spec:
                             - message: can only be true; leave the entry out to match without this key
                               rule: self
                           cidr:
-                            description: |-
-                              The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
-                              length stands for itself.
+                            description: The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a length stands for itself.
                             items:
                               maxLength: 49
                               pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
@@ -1650,10 +1549,7 @@ spec:
                             nullable: true
                             type: string
                           template:
-                            description: |-
-                              The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
-                              final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
-                              feature level 6.
+                            description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
                             maxLength: 256
                             nullable: true
                             type: string
@@ -1686,9 +1582,7 @@ spec:
                       - message: template is not valid in an override, because some spellings of other paths would escape the limit; write a separate policy with this template
                         rule: self.all(m, !has(m.template))
                     priority:
-                      description: |-
-                        Of the overrides that match a request, those with the highest priority come first, however specific the others
-                        are. Defaults to 0, and may be negative. Needs feature level 4.
+                      description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
                       format: int32
                       maximum: 2147483647.0
                       minimum: -2147483648.0
@@ -1867,31 +1761,23 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               denied:
-                description: |-
-                  The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`,
-                  `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.
+                description: 'The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`, `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.'
                 maxLength: 16
                 nullable: true
                 type: string
               deniedRequests:
-                description: |-
-                  A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of
-                  ten. It never decreases, and is updated at most every 30 s.
+                description: A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of ten. It never decreases, and is updated at most every 30 s.
                 format: int64
                 minimum: 0.0
                 nullable: true
                 type: integer
               disabledSince:
-                description: |-
-                  Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it
-                  and its counters.
+                description: Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it and its counters.
                 format: date-time
                 nullable: true
                 type: string
               enforcedOn:
-                description: |-
-                  Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down;
-                  the cluster's status shows that.
+                description: 'Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down; the cluster''s status shows that.'
                 maxLength: 16
                 nullable: true
                 type: string
@@ -1912,9 +1798,7 @@ spec:
                 nullable: true
                 type: integer
               warnings:
-                description: |-
-                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is
-                  rejected.
+                description: The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is rejected.
                 items:
                   description: Something in an accepted object that may not work as intended.
                   properties:
@@ -1923,17 +1807,7 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: |-
-                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-                        removed `accounts` or `overflowTo`, or lowered `keepPeriods`.
-                        `CountsNothing`: no policy counts the binding's requests.
-                        `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
-                        precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
-                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
-                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
-                        `Unverified`: the operator cannot read something that could break a route of the binding.
-                        `LikelyMistake`: anything else. Later versions may add reasons.
+                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -2033,7 +1907,7 @@ spec:
                     items:
                       properties:
                         fromRight:
-                          description: 'Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header. Needs version 0.4.'
+                          description: 'Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header.'
                           format: int32
                           maximum: 16.0
                           minimum: 1.0
@@ -2100,8 +1974,8 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   podLabels:
                     additionalProperties:
                       maxLength: 63
@@ -2113,8 +1987,8 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   resources:
                     description: 'The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 and 512Mi.'
                     nullable: true
@@ -2124,6 +1998,7 @@ spec:
                         maxProperties: 8
                         properties:
                           cpu:
+                            description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                             maxItems: 0
                             maxLength: 24
                             maxProperties: 0
@@ -2137,12 +2012,14 @@ spec:
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-preserve-unknown-fields: true
                           ephemeral-storage:
+                            description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-int-or-string: true
                           memory:
+                            description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
@@ -2155,6 +2032,7 @@ spec:
                         maxProperties: 8
                         properties:
                           cpu:
+                            description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                             maxItems: 0
                             maxLength: 24
                             maxProperties: 0
@@ -2168,12 +2046,14 @@ spec:
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-preserve-unknown-fields: true
                           ephemeral-storage:
+                            description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-int-or-string: true
                           memory:
+                            description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
@@ -2304,9 +2184,7 @@ spec:
                 nullable: true
                 type: integer
               countersMax:
-                description: |-
-                  The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent:
-                  the cluster keeps its bound, which begins at 4000000.
+                description: 'The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent: as many as fit into the memory limit, up to 4000000. A maximum that was set before stays.'
                 format: uint32
                 maximum: 1000000000.0
                 minimum: 1000.0
@@ -2314,9 +2192,7 @@ spec:
                 type: integer
               defaultLimit:
                 default: 10/60s
-                description: |-
-                  The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only
-                  when the cluster is created.
+                description: 'The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only when the cluster is created.'
                 maxLength: 45
                 pattern: ^(none|[0-9]{1,16}/([0-9]+[dw]|([0-9]+(h|m|s|ms))+))$
                 type: string
@@ -2328,16 +2204,14 @@ spec:
                 - message: is used only when the cluster is created, so it cannot change; use a QuotaPolicy instead
                   rule: self == oldSelf
               diskReserve:
-                description: 'Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi.'
+                description: 'Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi. A quantity, such as `512Mi` or `1.5Gi`.'
                 maxLength: 24
                 minimum: 0.0
                 nullable: true
                 pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                 x-kubernetes-int-or-string: true
               drainDelay:
-                description: |-
-                  How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move
-                  to other pods. Requests can fail if it is too short. The grace period of the pods is 20s longer. Absent: 10s.
+                description: 'How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move to other pods. Requests can fail if it is too short. The grace period of the pods is 20s longer. Absent: 10s.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -2346,12 +2220,11 @@ spec:
                 - message: is out of bounds; give 0s to 5m
                   rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 0 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''5m'')'
               env:
-                description: |-
-                  More environment variables of the limiter, as in a pod. Settings that have a field, or on which the operator depends,
-                  are refused.
+                description: More environment variables of the limiter, as in a pod. Settings that have a field, or on which the operator depends, are refused.
                 items:
                   properties:
                     name:
+                      description: The name of the variable.
                       maxLength: 128
                       pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
                       type: string
@@ -2361,33 +2234,42 @@ spec:
                       - message: the operator depends on this variable; remove it
                         rule: '!(self in [''ADMIN_HOST'', ''ADMIN_OPEN'', ''ADMIN_PORT'', ''ADVERTISE_HOST'', ''BIND_HOST'', ''BOOTSTRAP_EXPECT'', ''CLUSTERS'', ''DATA_DIR'', ''DISCOVERY_PORT'', ''GRPC_PORT'', ''HEALTH_PORT'', ''HOSTNAME'', ''KUBERNETES_SERVICE_HOST'', ''NODE_ID'', ''POD_IP'', ''POLICIES'', ''QUORATE_SERVER'', ''RAFT_PORT'', ''RAFT_VOL_DIR'', ''SERVER_PORT'', ''STOP_WITH_STDIN''])'
                     value:
+                      description: The value of the variable.
                       maxLength: 4096
                       type: string
                     valueFrom:
+                      description: Where the value comes from.
                       properties:
                         configMapKeyRef:
+                          description: A key of a ConfigMap in the cluster's namespace.
                           properties:
                             key:
+                              description: The key whose value is used.
                               maxLength: 253
                               minLength: 1
                               type: string
                             name:
+                              description: The name of the object.
                               maxLength: 253
                               minLength: 1
                               type: string
                             optional:
+                              description: Whether the object or its key may be missing.
                               type: boolean
                           required:
                           - key
                           - name
                           type: object
                         fieldRef:
+                          description: A field of the pod.
                           properties:
                             apiVersion:
+                              description: The version of the schema that `fieldPath` refers to.
                               enum:
                               - v1
                               type: string
                             fieldPath:
+                              description: The path of the field, such as `metadata.name`.
                               maxLength: 384
                               minLength: 1
                               type: string
@@ -2395,12 +2277,15 @@ spec:
                           - fieldPath
                           type: object
                         resourceFieldRef:
+                          description: A request or limit of the container.
                           properties:
                             divisor:
+                              description: 'The unit of the value. Absent: 1.'
                               maxLength: 24
                               minLength: 1
                               type: string
                             resource:
+                              description: The resource, such as `limits.memory`.
                               maxLength: 63
                               minLength: 1
                               type: string
@@ -2408,16 +2293,20 @@ spec:
                           - resource
                           type: object
                         secretKeyRef:
+                          description: A key of a Secret in the cluster's namespace.
                           properties:
                             key:
+                              description: The key whose value is used.
                               maxLength: 253
                               minLength: 1
                               type: string
                             name:
+                              description: The name of the object.
                               maxLength: 253
                               minLength: 1
                               type: string
                             optional:
+                              description: Whether the object or its key may be missing.
                               type: boolean
                           required:
                           - key
@@ -2469,7 +2358,7 @@ spec:
                     x-kubernetes-list-type: set
                   repository:
                     default: quorate/ratelimiter
-                    description: The image without its tag.
+                    description: The image without its tag. The chart's value `nodeImage.repository` sets the default for new clusters.
                     maxLength: 255
                     minLength: 1
                     pattern: ^[a-z0-9]([a-z0-9._:/-]*[a-z0-9])?$
@@ -2477,6 +2366,37 @@ spec:
                     x-kubernetes-validations:
                     - message: must not contain a tag; spec.version is the tag
                       rule: '!self.matches('':[^/]*$'')'
+                type: object
+              inheritedMetadata:
+                description: Labels and annotations for every object of this cluster, including its pods and claims. A change replaces the pods.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
+                    - message: argocd.argoproj.io/sync-options and compare-options are reserved for the operator, which keeps Argo CD from deleting volumes; remove them
+                      rule: '!(''argocd.argoproj.io/sync-options'' in self || ''argocd.argoproj.io/compare-options'' in self)'
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels of every object. Those in `podTemplate` and `backup` take precedence.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                 type: object
               log:
                 description: What the nodes log, and in which format.
@@ -2493,8 +2413,6 @@ spec:
                     enum:
                     - json
                     - text
-                    - null
-                    nullable: true
                     type: string
                 type: object
               network:
@@ -2506,11 +2424,14 @@ spec:
                     items:
                       properties:
                         ipBlock:
+                          description: A range of IP addresses.
                           properties:
                             cidr:
+                              description: The range, such as `10.0.0.0/8`.
                               maxLength: 43
                               type: string
                             except:
+                              description: Parts of the range that are excluded.
                               items:
                                 maxLength: 43
                                 type: string
@@ -2525,15 +2446,19 @@ spec:
                           - message: each range in except must be a smaller part of cidr
                             rule: '!isCIDR(self.cidr) || !has(self.except) || self.except.all(part, isCIDR(part) && cidr(self.cidr).containsCIDR(part) && cidr(part).prefixLength() > cidr(self.cidr).prefixLength())'
                         namespaceSelector:
+                          description: Selects namespaces by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -2541,6 +2466,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2561,6 +2487,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -2568,15 +2495,19 @@ spec:
                                 rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         podSelector:
+                          description: Selects pods by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -2584,6 +2515,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2604,6 +2536,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -2622,11 +2555,14 @@ spec:
                     items:
                       properties:
                         ipBlock:
+                          description: A range of IP addresses.
                           properties:
                             cidr:
+                              description: The range, such as `10.0.0.0/8`.
                               maxLength: 43
                               type: string
                             except:
+                              description: Parts of the range that are excluded.
                               items:
                                 maxLength: 43
                                 type: string
@@ -2641,15 +2577,19 @@ spec:
                           - message: each range in except must be a smaller part of cidr
                             rule: '!isCIDR(self.cidr) || !has(self.except) || self.except.all(part, isCIDR(part) && cidr(self.cidr).containsCIDR(part) && cidr(part).prefixLength() > cidr(self.cidr).prefixLength())'
                         namespaceSelector:
+                          description: Selects namespaces by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -2657,6 +2597,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2677,6 +2618,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -2684,15 +2626,19 @@ spec:
                                 rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         podSelector:
+                          description: Selects pods by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -2700,6 +2646,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2720,6 +2667,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -2747,20 +2695,26 @@ spec:
                     description: The affinity of the pods, as in a pod. Its anti-affinity applies in addition to `spread`.
                     properties:
                       nodeAffinity:
+                        description: On which nodes the pods run.
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler prefers for a new pod.
                             items:
                               properties:
                                 preference:
+                                  description: The term that has this weight.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -2770,6 +2724,7 @@ spec:
                                             - Lt
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2786,18 +2741,22 @@ spec:
                                       maxItems: 16
                                       type: array
                                     matchFields:
+                                      description: Requirements for fields of the node. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             enum:
                                             - metadata.name
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 253
                                               type: string
@@ -2812,6 +2771,7 @@ spec:
                                       type: array
                                   type: object
                                 weight:
+                                  description: How much the term counts, from 1 to 100.
                                   format: int32
                                   maximum: 100.0
                                   minimum: 1.0
@@ -2823,18 +2783,23 @@ spec:
                             maxItems: 8
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler requires for a new pod.
                             properties:
                               nodeSelectorTerms:
+                                description: Terms of which a node must match one.
                                 items:
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -2844,6 +2809,7 @@ spec:
                                             - Lt
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2860,18 +2826,22 @@ spec:
                                       maxItems: 16
                                       type: array
                                     matchFields:
+                                      description: Requirements for fields of the node. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             enum:
                                             - metadata.name
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 253
                                               type: string
@@ -2893,22 +2863,29 @@ spec:
                             type: object
                         type: object
                       podAffinity:
+                        description: Near which other pods the pods run.
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler prefers for a new pod.
                             items:
                               properties:
                                 podAffinityTerm:
+                                  description: The term that has this weight.
                                   properties:
                                     labelSelector:
+                                      description: Selects pods by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -2916,6 +2893,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2936,6 +2914,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -2943,6 +2922,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     matchLabelKeys:
+                                      description: Labels whose values a selected pod must share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -2950,6 +2930,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     mismatchLabelKeys:
+                                      description: Labels whose values a selected pod must not share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -2957,15 +2938,19 @@ spec:
                                       maxItems: 16
                                       type: array
                                     namespaceSelector:
+                                      description: Selects namespaces by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -2973,6 +2958,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -2993,6 +2979,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -3000,6 +2987,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     namespaces:
+                                      description: The namespaces of the selected pods.
                                       items:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3007,6 +2995,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     topologyKey:
+                                      description: Nodes with the same value of this label form one topology domain, such as a zone.
                                       maxLength: 316
                                       pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                       type: string
@@ -3014,6 +3003,7 @@ spec:
                                   - topologyKey
                                   type: object
                                 weight:
+                                  description: How much the term counts, from 1 to 100.
                                   format: int32
                                   maximum: 100.0
                                   minimum: 1.0
@@ -3025,18 +3015,23 @@ spec:
                             maxItems: 8
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler requires for a new pod.
                             items:
                               properties:
                                 labelSelector:
+                                  description: Selects pods by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -3044,6 +3039,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3064,6 +3060,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -3071,6 +3068,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 matchLabelKeys:
+                                  description: Labels whose values a selected pod must share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -3078,6 +3076,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 mismatchLabelKeys:
+                                  description: Labels whose values a selected pod must not share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -3085,15 +3084,19 @@ spec:
                                   maxItems: 16
                                   type: array
                                 namespaceSelector:
+                                  description: Selects namespaces by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -3101,6 +3104,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3121,6 +3125,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -3128,6 +3133,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 namespaces:
+                                  description: The namespaces of the selected pods.
                                   items:
                                     maxLength: 63
                                     pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3135,6 +3141,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 topologyKey:
+                                  description: Nodes with the same value of this label form one topology domain, such as a zone.
                                   maxLength: 316
                                   pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                   type: string
@@ -3145,22 +3152,29 @@ spec:
                             type: array
                         type: object
                       podAntiAffinity:
+                        description: Away from which other pods the pods run.
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler prefers for a new pod.
                             items:
                               properties:
                                 podAffinityTerm:
+                                  description: The term that has this weight.
                                   properties:
                                     labelSelector:
+                                      description: Selects pods by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -3168,6 +3182,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3188,6 +3203,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -3195,6 +3211,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     matchLabelKeys:
+                                      description: Labels whose values a selected pod must share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -3202,6 +3219,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     mismatchLabelKeys:
+                                      description: Labels whose values a selected pod must not share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -3209,15 +3227,19 @@ spec:
                                       maxItems: 16
                                       type: array
                                     namespaceSelector:
+                                      description: Selects namespaces by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -3225,6 +3247,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3245,6 +3268,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -3252,6 +3276,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     namespaces:
+                                      description: The namespaces of the selected pods.
                                       items:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3259,6 +3284,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     topologyKey:
+                                      description: Nodes with the same value of this label form one topology domain, such as a zone.
                                       maxLength: 316
                                       pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                       type: string
@@ -3266,6 +3292,7 @@ spec:
                                   - topologyKey
                                   type: object
                                 weight:
+                                  description: How much the term counts, from 1 to 100.
                                   format: int32
                                   maximum: 100.0
                                   minimum: 1.0
@@ -3277,18 +3304,23 @@ spec:
                             maxItems: 8
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler requires for a new pod.
                             items:
                               properties:
                                 labelSelector:
+                                  description: Selects pods by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -3296,6 +3328,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3316,6 +3349,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -3323,6 +3357,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 matchLabelKeys:
+                                  description: Labels whose values a selected pod must share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -3330,6 +3365,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 mismatchLabelKeys:
+                                  description: Labels whose values a selected pod must not share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -3337,15 +3373,19 @@ spec:
                                   maxItems: 16
                                   type: array
                                 namespaceSelector:
+                                  description: Selects namespaces by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -3353,6 +3393,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3373,6 +3414,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -3380,6 +3422,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 namespaces:
+                                  description: The namespaces of the selected pods.
                                   items:
                                     maxLength: 63
                                     pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3387,6 +3430,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 topologyKey:
+                                  description: Nodes with the same value of this label form one topology domain, such as a zone.
                                   maxLength: 316
                                   pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                   type: string
@@ -3420,23 +3464,28 @@ spec:
                     items:
                       properties:
                         effect:
+                          description: 'The effect of the taint. Absent: all effects.'
                           enum:
                           - NoSchedule
                           - PreferNoSchedule
                           - NoExecute
                           type: string
                         key:
+                          description: 'The key of the taint. Absent: all keys.'
                           maxLength: 316
                           type: string
                         operator:
+                          description: Whether the taint must have `value`, or only exist.
                           enum:
                           - Equal
                           - Exists
                           type: string
                         tolerationSeconds:
+                          description: 'How long a pod stays on a node with the taint. Absent: for ever.'
                           format: int64
                           type: integer
                         value:
+                          description: The value of the taint.
                           maxLength: 63
                           pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                           type: string
@@ -3449,21 +3498,23 @@ spec:
                     maxItems: 32
                     type: array
                   topologySpreadConstraints:
-                    description: |-
-                      How the pods are spread over zones or other domains, as in a pod. A constraint without `labelSelector` counts the
-                      pods of this cluster.
+                    description: How the pods are spread over zones or other domains, as in a pod. A constraint without `labelSelector` counts the pods of this cluster.
                     items:
                       properties:
                         labelSelector:
+                          description: Selects pods by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -3471,6 +3522,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -3491,6 +3543,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -3498,6 +3551,7 @@ spec:
                                 rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         matchLabelKeys:
+                          description: Labels whose values a selected pod must share with the new pod.
                           items:
                             maxLength: 316
                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -3505,28 +3559,34 @@ spec:
                           maxItems: 16
                           type: array
                         maxSkew:
+                          description: The largest difference in the number of pods between two topology domains.
                           format: int32
                           minimum: 1.0
                           type: integer
                         minDomains:
+                          description: With fewer topology domains, the missing ones count as empty.
                           format: int32
                           minimum: 1.0
                           type: integer
                         nodeAffinityPolicy:
+                          description: Whether only nodes that fit the pod's node affinity and selector count.
                           enum:
                           - Honor
                           - Ignore
                           type: string
                         nodeTaintsPolicy:
+                          description: Whether only nodes whose taints the pod tolerates count.
                           enum:
                           - Honor
                           - Ignore
                           type: string
                         topologyKey:
+                          description: Nodes with the same value of this label form one topology domain, such as a zone.
                           maxLength: 316
                           pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                           type: string
                         whenUnsatisfiable:
+                          description: What happens to a pod that would exceed `maxSkew`.
                           enum:
                           - DoNotSchedule
                           - ScheduleAnyway
@@ -3560,12 +3620,10 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   generation:
-                    description: |-
-                      The generation of the pod template. The default depends only on the version: 1 for a version below 0.2, 2 for
-                      later ones. Set an older generation to keep the template while you upgrade the version.
+                    description: 'The generation of the pod template. Absent: the newest that the version supports. Set the current generation to keep the template while you upgrade the version.'
                     format: int32
                     maximum: 2.0
                     minimum: 1.0
@@ -3582,8 +3640,8 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   priorityClassName:
                     description: The priority class of the pods.
                     maxLength: 253
@@ -3602,14 +3660,10 @@ spec:
                     enum:
                     - Fixed
                     - Platform
-                    - null
-                    nullable: true
                     type: string
                 type: object
               rateReset:
-                description: |-
-                  Whether `POST /rate/reset` is enabled. Every client can then reset its own quota, unless `clients` asks for tokens.
-                  Absent: false.
+                description: 'Whether `POST /rate/reset` is enabled. Every client can then reset its own quota, unless `clients` asks for tokens. Absent: false.'
                 nullable: true
                 type: boolean
               recovery:
@@ -3627,9 +3681,7 @@ spec:
                     - message: is out of bounds; give 10s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
                   replaceLostDiskInterval:
-                    description: |-
-                      The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty
-                      the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.
+                    description: 'The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -3639,16 +3691,36 @@ spec:
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
                 type: object
               redisProtocol:
-                description: |-
-                  Whether the pods and the Services for clients serve the Redis protocol, on the port `redis` (6379). Every client can
-                  then change all keys, unless `clients` asks for tokens. A change replaces the pods. Absent: false.
+                description: 'Whether the pods and the Services for clients serve the Redis protocol, on the port `redis` (6379). Every client can then change all keys, unless `clients` asks for tokens. A change replaces the pods. Absent: false.'
                 nullable: true
                 type: boolean
+              replaceMembers:
+                description: Members to replace, one at a time. Each leaves the cluster, its volume is deleted, and its pod joins again with a new one. `kubectl quorate replace` adds an entry.
+                items:
+                  description: A request to replace one member and its volume.
+                  properties:
+                    claimUID:
+                      description: The `metadata.uid` of the pod's claim. The entry has no effect once the pod has another claim, so it can stay.
+                      maxLength: 36
+                      pattern: ^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$
+                      type: string
+                    pod:
+                      description: The name of the member's pod, such as `edge-1`.
+                      maxLength: 63
+                      pattern: ^[a-z][-a-z0-9]*-[0-9]+$
+                      type: string
+                  required:
+                  - claimUID
+                  - pod
+                  type: object
+                maxItems: 9
+                type: array
+                x-kubernetes-list-map-keys:
+                - pod
+                x-kubernetes-list-type: map
               replicas:
                 default: 3
-                description: |-
-                  The number of pods. The largest odd number of at most five are voters, and the others are learners, because an
-                  even number of voters is no safer.
+                description: The number of pods. The largest odd number of at most five are voters, and the others are learners, because an even number of voters is no safer.
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
@@ -3665,6 +3737,7 @@ spec:
                     maxProperties: 8
                     properties:
                       cpu:
+                        description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                         maxItems: 0
                         maxLength: 24
                         maxProperties: 0
@@ -3678,12 +3751,14 @@ spec:
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-preserve-unknown-fields: true
                       ephemeral-storage:
+                        description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-int-or-string: true
                       memory:
+                        description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
@@ -3696,6 +3771,7 @@ spec:
                     maxProperties: 8
                     properties:
                       cpu:
+                        description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                         maxItems: 0
                         maxLength: 24
                         maxProperties: 0
@@ -3709,12 +3785,14 @@ spec:
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-preserve-unknown-fields: true
                       ephemeral-storage:
+                        description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-int-or-string: true
                       memory:
+                        description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
@@ -3737,18 +3815,14 @@ spec:
                     nullable: true
                     type: string
                   from:
-                    description: |-
-                      `s3://BUCKET/KEY`, or a path in a claim. With `/` at the end: the newest backup in that directory. Absent: the
-                      cluster waits for `kubectl quorate restore`.
+                    description: '`s3://BUCKET/KEY`, or a path in a claim. With `/` at the end: the newest backup in that directory. Absent: the cluster waits for `kubectl quorate restore`.'
                     maxLength: 512
                     minLength: 1
                     nullable: true
                     pattern: ^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$
                     type: string
                   lockPause:
-                    description: |-
-                      How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the
-                      longest `ttl` plus `lockDelay` ever granted, at least 1m.
+                    description: 'How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the longest `ttl` plus `lockDelay` ever granted, at least 1m.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -3757,9 +3831,7 @@ spec:
                     - message: is out of bounds; give 0s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''24h'')'
                   optional:
-                    description: |-
-                      Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never
-                      does. It requires version 0.4.
+                    description: Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never does.
                     nullable: true
                     type: boolean
                   s3:
@@ -3815,9 +3887,7 @@ spec:
                 properties:
                   progressDeadline:
                     default: 10m
-                    description: |-
-                      The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that
-                      delay is added.
+                    description: The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that delay is added.
                     maxLength: 40
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                     type: string
@@ -3846,13 +3916,11 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   headless:
                     default: false
-                    description: |-
-                      Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC
-                      clients can spread their requests.
+                    description: Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC clients can spread their requests.
                     type: boolean
                   trafficDistribution:
                     description: 'Which pods it prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.'
@@ -3860,8 +3928,6 @@ spec:
                     - PreferClose
                     - PreferSameZone
                     - PreferSameNode
-                    - null
-                    nullable: true
                     type: string
                   type:
                     description: 'The type of the Service that has the cluster''s name. Absent: `ClusterIP`.'
@@ -3869,8 +3935,6 @@ spec:
                     - ClusterIP
                     - NodePort
                     - LoadBalancer
-                    - null
-                    nullable: true
                     type: string
                 type: object
               storage:
@@ -3904,7 +3968,7 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion.
+                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
@@ -3914,16 +3978,14 @@ spec:
                     - message: is too small; give at least 256Mi
                       rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''256Mi'')) >= 0'
                   storageClassName:
-                    description: The storage class. Defaults to the default class of the Kubernetes cluster. It can change only while no volume exists.
+                    description: The storage class. Defaults to the default class of the Kubernetes cluster. A change replaces the members whose volumes have another class, one at a time. Removing the field keeps the volumes.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     type: string
                 type: object
               tenants:
-                description: |-
-                  In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` admits a
-                  namespace only for the domain of its own name.
+                description: In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` admits a namespace only for the domain of its own name.
                 items:
                   description: The domains in which some namespaces may set quotas.
                   properties:
@@ -3941,12 +4003,15 @@ spec:
                       description: Selects namespaces by their labels.
                       properties:
                         matchExpressions:
+                          description: Requirements for labels. All must hold.
                           items:
                             properties:
                               key:
+                                description: The key whose value is used.
                                 maxLength: 316
                                 type: string
                               operator:
+                                description: How the key's value is compared with `values`.
                                 enum:
                                 - In
                                 - NotIn
@@ -3954,6 +4019,7 @@ spec:
                                 - DoesNotExist
                                 type: string
                               values:
+                                description: The values to compare with.
                                 items:
                                   maxLength: 63
                                   type: string
@@ -3969,6 +4035,7 @@ spec:
                           additionalProperties:
                             maxLength: 63
                             type: string
+                          description: Labels that must have these values.
                           maxProperties: 16
                           type: object
                       type: object
@@ -3979,9 +4046,7 @@ spec:
                 maxItems: 64
                 type: array
               tls:
-                description: |-
-                  How nodes encrypt what they send to each other. Absent: they continue as before. Clusters created at version 0.2
-                  or later begin with encryption, and older ones without.
+                description: 'How nodes encrypt what they send to each other. Absent: a new cluster encrypts, and an existing one keeps its mode.'
                 nullable: true
                 properties:
                   issuer:
@@ -4030,9 +4095,7 @@ spec:
                     nullable: true
                     type: string
                   secretName:
-                    description: |-
-                      The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster's namespace. The certificate must contain the
-                      URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`.
+                    description: The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster's namespace. The certificate must contain the URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -4066,9 +4129,7 @@ spec:
                 type: object
               ui:
                 default: false
-                description: |-
-                  Whether each node serves a page about the cluster at `/ui` on its data port. Everybody who reaches the port can then
-                  see the names of clients and how much they use, unless `clients` asks for tokens.
+                description: Whether each node serves a page about the cluster at `/ui` on its data port. Everybody who reaches the port can then see the names of clients and how much they use, unless `clients` asks for tokens.
                 type: boolean
               version:
                 description: The limiter's version, which is the image's tag. Upgrading the operator does not change it and restarts no pods.
@@ -4117,26 +4178,38 @@ spec:
                 nullable: true
                 properties:
                   countersMax:
-                    description: The maximum number of counters that is in force. Nodes report it from version 0.3.
+                    description: The maximum number of counters that is in force.
                     format: int64
                     nullable: true
                     type: integer
+                  defaultCountersMax:
+                    description: 'The maximum that the operator has chosen for `memoryLimit`. Absent: the maximum comes from elsewhere, such as `spec.countersMax`, and does not follow the limit.'
+                    format: int64
+                    nullable: true
+                    type: integer
+                  memoryLimit:
+                    description: The smallest memory limit in the spec and the pods. A quantity, such as `512Mi` or `1.5Gi`.
+                    maxLength: 24
+                    minimum: 0.0
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                    x-kubernetes-int-or-string: true
                   memoryNeeded:
-                    description: The memory that a pod needs at its peak when all counters are in use.
+                    description: The memory that a pod needs at its peak when all counters are in use. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                     x-kubernetes-int-or-string: true
                   storage:
-                    description: The actual size of the smallest volume.
+                    description: The actual size of the smallest volume. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                     x-kubernetes-int-or-string: true
                   storageNeeded:
-                    description: The volume that a pod needs when all counters are in use.
+                    description: The volume that a pod needs when all counters are in use. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
@@ -4144,9 +4217,7 @@ spec:
                     x-kubernetes-int-or-string: true
                 type: object
               certificateExpiresAt:
-                description: |-
-                  When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no
-                  operator manages the cluster.
+                description: When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no operator manages the cluster.
                 format: date-time
                 type: string
               clusterId:
@@ -4155,10 +4226,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: |-
-                  `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`;
-                  `BackedUp` with `spec.backup`;
-                  `Reconciling` or `Stalled` while the cluster does not match its spec.
+                description: '`Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`; `BackedUp` with `spec.backup`; `Reconciling` or `Stalled` while the cluster does not match its spec.'
                 items:
                   properties:
                     lastTransitionTime:
@@ -4201,7 +4269,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               featureLevel:
-                description: 'The feature level: the highest that all members support. Absent while the leader runs a release before 0.4.'
+                description: 'The feature level: the highest that all members support.'
                 format: int64
                 nullable: true
                 type: integer
@@ -4220,9 +4288,7 @@ spec:
                       maxLength: 16
                       type: string
                     lag:
-                      description: |-
-                        The approximate number of log entries by which it lags behind the leader: 0 (up to 1000, which counts as caught
-                        up), 1000, 10000 and so on.
+                      description: 'The approximate number of log entries by which it lags behind the leader: 0 (up to 1000, which counts as caught up), 1000, 10000 and so on.'
                       format: int64
                       nullable: true
                       type: integer
@@ -4262,6 +4328,37 @@ spec:
                   type: string
                 maxItems: 5
                 type: array
+              observed:
+                description: The storage class and the restart that the operator has seen last, and what remains to be replaced for them.
+                nullable: true
+                properties:
+                  outdatedClaims:
+                    default: []
+                    description: The uids of the claims that had another class when it changed.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 32
+                    type: array
+                  outdatedPods:
+                    default: []
+                    description: The uids of the pods that it has yet to restart.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 32
+                    type: array
+                  restartedAt:
+                    description: The time of the last `kubectl rollout restart`.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  storageClassName:
+                    description: The last value of `spec.storage.storageClassName` that has taken effect.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                type: object
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -4279,6 +4376,7 @@ spec:
                     - ScaleDown
                     - ReplacePod
                     - ReclaimClaim
+                    - ReplaceMember
                     type: string
                   pod:
                     description: The pod that it changes; absent if it changes the whole cluster.
@@ -4323,9 +4421,7 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: |-
-                          The number of those from before an adoption or a restore. They stay in force although their resources have not
-                          been applied yet.
+                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
@@ -4340,7 +4436,7 @@ spec:
                     nullable: true
                     type: string
                   overrides:
-                    description: The overrides of these policies. Absent for nodes before 0.3.
+                    description: The overrides of these policies.
                     nullable: true
                     properties:
                       clusterId:
@@ -4355,16 +4451,12 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: |-
-                          The number of those from before an adoption or a restore. They stay in force although their resources have not
-                          been applied yet.
+                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
                   retained:
-                    description: |-
-                      Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources
-                      have not been applied yet. At most 64 are listed.
+                    description: Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources have not been applied yet. At most 64 are listed.
                     items:
                       maxLength: 507
                       type: string
@@ -4401,12 +4493,25 @@ spec:
                 description: The restore that is pending, or from which the cluster started.
                 nullable: true
                 properties:
+                  backupTime:
+                    description: The time of the data in `file`. What the lost cluster decided later is missing.
+                    format: date-time
+                    type: string
                   completed:
                     default: false
                     description: Whether the cluster was restored.
                     type: boolean
+                  completionTime:
+                    description: When the cluster was restored.
+                    format: date-time
+                    type: string
                   failure:
                     description: Why the restore fails.
+                    maxLength: 512
+                    nullable: true
+                    type: string
+                  file:
+                    description: The backup that `spec.restore` has used. It needs version 0.6.
                     maxLength: 512
                     nullable: true
                     type: string
@@ -4492,8 +4597,6 @@ spec:
           rule: '!has(self.spec.restore) || !has(self.spec.restore.optional) || !self.spec.version.matches(''^0*0[.]0*[0123][.]'')'
         - message: 'spec.storage.size: volumes cannot shrink; give at least status.capacity.storage'
           rule: '!(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage)) || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(int(oldSelf.spec.storage.size)))) >= 0 || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.status.capacity.storage == string(oldSelf.status.capacity.storage) ? quantity(oldSelf.status.capacity.storage) : quantity(''0'').add(int(oldSelf.status.capacity.storage)))) >= 0'
-        - message: 'spec.storage.storageClassName: the storage class of existing volumes cannot change; create another cluster'
-          rule: '!(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage)) || (has(self.spec.storage.storageClassName) == has(oldSelf.spec.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName))'
         - message: 'spec.diskReserve: is too large; give at most half of spec.storage.size'
           rule: '!has(self.spec.diskReserve) || (self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve))).add((self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve)))).compareTo((self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size)))) <= 0'
         - message: spec.backup and spec.restore require version 0.3 or later, and generation 2 of the pod template
@@ -4552,10 +4655,10 @@ rules:
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, delete]
-# The record of the bootstrap. It is never changed, and deleted only to restore a cluster that has lost all data.
+# The record of the bootstrap. Only its metadata changes. It is deleted only to restore a cluster that has lost all data.
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [get, create, delete]
+  verbs: [get, create, patch, delete]
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, delete]
@@ -4565,6 +4668,10 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, watch, patch, delete]
+# To replace no volume for a storage class that does not exist.
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses]
+  verbs: [get]
 # The certificates and keys that nodes mount, and those of another issuer. Listing is not allowed.
 - apiGroups: [""]
   resources: [secrets]
@@ -4576,6 +4683,10 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
+# To report a node that is down, and a majority of the voters on one node or in one zone.
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [list]
 # To report why Kubernetes cannot create or start a pod, a volume or a Job.
 - apiGroups: [""]
   resources: [events]
@@ -4620,6 +4731,9 @@ rules:
 - apiGroups: [quorate.dev]
   resources: [ratelimitclusters, quotapolicies, quotaoverrides, quotabindings]
   verbs: [get, list, watch]
+- apiGroups: [quorate.dev]
+  resources: [ratelimitclusters/scale, ratelimitclusters/status, quotapolicies/status, quotaoverrides/status, quotabindings/status]
+  verbs: [get]
 ---
 # Source: quorate/templates/userroles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -4651,6 +4765,9 @@ rules:
 - apiGroups: [quorate.dev]
   resources: [ratelimitclusters]
   verbs: [create, update, patch, delete, deletecollection]
+- apiGroups: [quorate.dev]
+  resources: [ratelimitclusters/scale]
+  verbs: [update, patch]
 ---
 # Source: quorate/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -4738,9 +4855,9 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/instance: quorate
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/name: quorate-operator
+        app.kubernetes.io/version: 0.6.0
     spec:
       serviceAccountName: quorate-operator
       enableServiceLinks: false
@@ -4899,6 +5016,65 @@ spec:
       variables.spec.to.all(target, target.kind == 'Service' && has(target.name)))
     message: the operator may grant only references from EnvoyExtensionPolicies to a named Service
 ---
+# Source: quorate/templates/admissionwarnings.yaml
+# Warns about a change that takes accounts away from clients. Unlike the operator's warnings, these appear in a dry run.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: quorate-operator-accounts
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.6.0"
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [quorate.dev], apiVersions: [v1alpha1], operations: [CREATE, UPDATE, DELETE], resources: [quotapolicies]}
+  matchConditions:
+  - name: accounts
+    expression: "request.operation == 'CREATE' ? has(object.spec.accounts) : has(oldObject.spec.accounts)"
+  variables:
+  - {name: isEdit, expression: "request.operation == 'UPDATE'"}
+  - {name: before, expression: dyn(oldObject).spec}
+  - {name: after, expression: dyn(object).spec}
+  - name: retired
+    expression: >-
+      variables.before.limits.filter(old, old.algorithm in ['Balance', 'CalendarWindow'] &&
+      (variables.before.countBy != variables.after.countBy || !variables.after.limits.exists(limit,
+      limit.name == old.name && limit.algorithm == old.algorithm && limit.?unit == old.?unit && limit.?period == old.?period)))
+      .map(old, string(old.name))
+  validations:
+  - expression: "!variables.isEdit || size(variables.retired) == 0"
+    messageExpression: >-
+      'this edit retires the accounts of ' + variables.retired.join(' and ') + ', so clients start from zero, and a Balance
+      without their grants can lock them out. To keep the accounts, keep countBy and the name, algorithm, unit and period of each limit'
+  - expression: "!variables.isEdit || has(variables.after.accounts)"
+    message: removing spec.accounts deletes the accounts after keepUseFor; add it again to keep them
+  - expression: >-
+      !variables.isEdit || !has(variables.after.accounts) ||
+      variables.after.accounts.?keepPeriods.orValue(2) >= variables.before.accounts.?keepPeriods.orValue(2)
+    message: lowering spec.accounts.keepPeriods drops the older periods of all accounts; export them first
+  - expression: >-
+      !variables.isEdit || !variables.before.limits.exists(old, has(old.overflowTo) &&
+      variables.after.limits.exists(limit, limit.name == old.name && !has(limit.overflowTo)))
+    message: removing overflowTo can deny clients that have quota or credit left; add it again unless that is intended
+  - expression: >-
+      !variables.isEdit || (variables.before.clusterRef.name == variables.after.clusterRef.name &&
+      variables.before.clusterRef.?namespace.orValue(request.namespace) == variables.after.clusterRef.?namespace.orValue(request.namespace))
+    message: accounts do not move to another cluster, so clients start from zero there; keep spec.clusterRef to keep them
+  - expression: request.operation != 'DELETE'
+    message: >-
+      deleting this policy retires its accounts, and a policy with another name does not get them. To continue them, create
+      it again with the same name before keepUseFor ends
+  # A renamed policy arrives as a new one, and `kubectl apply` does not delete the old one.
+  - expression: >-
+      request.operation != 'CREATE' ||
+      !variables.after.limits.exists(limit, limit.algorithm == 'Balance' && !limit.?soft.orValue(false))
+    message: >-
+      the Balance of a new policy does not get the accounts of a policy with another name. If you are renaming a policy, its
+      clients lose their grants, so keep the old name. Otherwise ignore this warning
+---
 # Source: quorate/templates/crds.yaml
 # An older definition removes newer fields, such as spec.tls, from every resource at its next write. `helm rollback` applies
 # what an older revision has stored, so only the API server can refuse it. This stays as long as the definitions do.
@@ -4935,7 +5111,8 @@ spec:
   - expression: variables.versions[0] >= variables.versions[1] || object.spec.versions == oldObject.spec.versions
     message: >-
       this definition is older than the installed one, and would remove fields from your resources. To return to an older
-      operator, run helm upgrade with its chart and --set crds.install=false
+      operator, keep the definitions: run `helm upgrade quorate OLDER-CHART --namespace quorate-system
+      --reset-values --set crds.install=false`, and pass your values for that version again
 ---
 # Source: quorate/templates/admissionpolicies.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -4988,6 +5165,19 @@ metadata:
 spec:
   policyName: quorate-operator-gateways
   validationActions: [Deny]
+---
+# Source: quorate/templates/admissionwarnings.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: quorate-operator-accounts
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.6.0"
+spec:
+  policyName: quorate-operator-accounts
+  validationActions: [Warn]
 ---
 # Source: quorate/templates/crds.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -32,6 +32,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Enforced')].reason
       name: Reason
       type: string
+    - jsonPath: .status.warnings[0].reason
+      name: Warnings
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -48,20 +51,14 @@ spec:
             description: Which requests of a gateway are counted in a domain, and where their keys and costs come from.
             properties:
               allowUnmetered:
-                description: |-
-                  Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be
-                  read, and charges each its `reserve`. By default they are refused.
+                description: Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be read, and charges each its `reserve`. By default they are refused.
                 type: boolean
               askForUsage:
-                description: |-
-                  Only with a cost from `ModelUsage`. By default the node adds `stream_options.include_usage` to streamed completions, so
-                  that they report their tokens. `false` is for backends that refuse this field.
+                description: Only with a cost from `ModelUsage`. By default the node adds `stream_options.include_usage` to streamed completions, so that they report their tokens. `false` is for backends that refuse this field.
                 nullable: true
                 type: boolean
               clusterRef:
-                description: |-
-                  The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored
-                  in files.
+                description: The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -70,9 +67,7 @@ spec:
                     minLength: 1
                     type: string
                   namespace:
-                    description: |-
-                      The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's
-                      namespace.
+                    description: The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's namespace.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -81,9 +76,7 @@ spec:
                 - name
                 type: object
               costs:
-                description: |-
-                  What a request costs besides its hit. Costs that come from the response are reserved when the request arrives, and
-                  settled when the response ends.
+                description: What a request costs besides its hit. Costs that come from the response are reserved when the request arrives, and settled when the response ends.
                 items:
                   description: 'A cost of each request: an amount that is read from its response, or a constant one.'
                   properties:
@@ -95,9 +88,7 @@ spec:
                       nullable: true
                       type: integer
                     from:
-                      description: |-
-                        The source of the real cost: `ModelUsage` reads the tokens of a language model, `ResponseJson` a JSON body or the last
-                        event that has the pointer, and `ResponseHeader` a header of the response. A `Constant` is charged with the hit.
+                      description: 'The source of the real cost: `ModelUsage` reads the tokens of a language model, `ResponseJson` a JSON body or the last event that has the pointer, and `ResponseHeader` a header of the response. A `Constant` is charged with the hit.'
                       enum:
                       - ResponseJson
                       - ResponseHeader
@@ -105,17 +96,13 @@ spec:
                       - Constant
                       type: string
                     name:
-                      description: |-
-                        For `ModelUsage` the tokens to count: `total` (the default), `input`, `output` or `cached`. For `ResponseJson` a JSON pointer
-                        such as `/usage/total_tokens`, and for `ResponseHeader` the header's name.
+                      description: 'For `ModelUsage` the tokens to count: `total` (the default), `input`, `output` or `cached`. For `ResponseJson` a JSON pointer such as `/usage/total_tokens`, and for `ResponseHeader` the header''s name.'
                       maxLength: 256
                       minLength: 1
                       nullable: true
                       type: string
                     reserve:
-                      description: |-
-                        The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read. Every cost but a
-                        `Constant` needs it.
+                      description: The amount that is reserved for each request, at least 1. It is charged if the real cost cannot be read. Every cost but a `Constant` needs it.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 1.0
@@ -135,9 +122,7 @@ spec:
                       nullable: true
                       type: integer
                     weights:
-                      description: |-
-                        For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that
-                        begins the name in the response applies. One row must have no `model`.
+                      description: 'For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that begins the name in the response applies. One row must have no `model`.'
                       items:
                         description: What one token of some models costs. Each weight is rounded to a millionth of the unit.
                         properties:
@@ -254,9 +239,7 @@ spec:
                 - message: has more than 128 bytes; give at most 128
                   rule: bytes(self).size() <= 128
               failOpen:
-                description: |-
-                  `true` makes the gateway admit requests when it can reach no node. For requests that a node cannot decide in time,
-                  see the policies' `onUnavailable`. Ignored in files.
+                description: '`true` makes the gateway admit requests when it can reach no node. For requests that a node cannot decide in time, see the policies'' `onUnavailable`. Ignored in files.'
                 type: boolean
               keys:
                 description: The entries of the descriptor that each request makes.
@@ -264,10 +247,7 @@ spec:
                   description: An entry of the descriptor, and where its value comes from.
                   properties:
                     from:
-                      description: |-
-                        The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the `HeaderDigest`
-                        of a secret header, the client's `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without
-                        the port, the `Route` as `namespace/name`, or a `Constant`. A missing claim or header is an empty value.
+                      description: 'The source of the value: a `Claim` of the JWT that the gateway has verified, a request `Header`, the `HeaderDigest` of a secret header, the client''s `Address`, the `Path` without the query, the `Method`, the `Host` in lower case and without the port, the `Route` as `namespace/name`, or a `Constant`. A missing claim or header is an empty value.'
                       enum:
                       - Claim
                       - Header
@@ -332,9 +312,7 @@ spec:
                 - key
                 x-kubernetes-list-type: map
               targetRefs:
-                description: |-
-                  The routes whose requests are counted: whole `HTTPRoute`s of this namespace. A route can have only one binding.
-                  Without routes, a gateway must name the binding itself.
+                description: 'The routes whose requests are counted: whole `HTTPRoute`s of this namespace. A route can have only one binding. Without routes, a gateway must name the binding itself.'
                 items:
                   description: A route in the binding's namespace.
                   properties:
@@ -506,9 +484,7 @@ spec:
                 maxItems: 16
                 type: array
               conditions:
-                description: |-
-                  `Accepted`, `Enforced` and `Verified`, which are true only if they are true for all routes; `Reconciling` or
-                  `Stalled` while the binding is not enforced.
+                description: '`Accepted`, `Enforced` and `Verified`, which are true only if they are true for all routes; `Reconciling` or `Stalled` while the binding is not enforced.'
                 items:
                   properties:
                     lastTransitionTime:
@@ -561,9 +537,7 @@ spec:
                 nullable: true
                 type: string
               warnings:
-                description: |-
-                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the cluster has not
-                  accepted the binding.
+                description: The warnings in the messages of the conditions, for programs. Absent if there are none, or if the cluster has not accepted the binding.
                 items:
                   description: Something in an accepted object that may not work as intended.
                   properties:
@@ -572,17 +546,7 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: |-
-                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-                        removed `accounts` or `overflowTo`, or lowered `keepPeriods`.
-                        `CountsNothing`: no policy counts the binding's requests.
-                        `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
-                        precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
-                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
-                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
-                        `Unverified`: the operator cannot read something that could break a route of the binding.
-                        `LikelyMistake`: anything else. Later versions may add reasons.
+                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
                       maxLength: 64
                       minLength: 1
                       type: string

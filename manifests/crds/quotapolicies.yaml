@@ -30,6 +30,9 @@ spec:
     - jsonPath: .status.deniedRequests
       name: Denied
       type: integer
+    - jsonPath: .status.warnings[0].reason
+      name: Warnings
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -46,15 +49,11 @@ spec:
             description: How many requests a client may make, and what happens beyond that.
             properties:
               accounts:
-                description: |-
-                  Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period.
-                  Accounts can be listed and adjusted. Needs feature level 4.
+                description: 'Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period. Accounts can be listed and adjusted.'
                 nullable: true
                 properties:
                   grace:
-                    description: |-
-                      For how long an ended period still takes reports and adjustments with a `time` in it, and is not final. At most
-                      7d, and at most one period of each calendar limit. With it, an account keeps one more period. Defaults to 0s.
+                    description: For how long an ended period still takes reports and adjustments with a `time` in it, and is not final. At most 7d, and at most one period of each calendar limit. With it, an account keeps one more period. Defaults to 0s.
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -113,9 +112,7 @@ spec:
                 - key
                 x-kubernetes-list-type: map
               clusterRef:
-                description: |-
-                  The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
-                  in files.
+                description: The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -124,9 +121,7 @@ spec:
                     minLength: 1
                     type: string
                   namespace:
-                    description: |-
-                      The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's
-                      namespace.
+                    description: The cluster's namespace, which must admit the policy's own (`allowedNamespaces`). Defaults to the policy's namespace.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -136,9 +131,7 @@ spec:
                 type: object
               consistency:
                 default: Exact
-                description: |-
-                  Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a
-                  second: much faster, and still never more than the limit.
+                description: 'Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a second: much faster, and still never more than the limit.'
                 enum:
                 - Exact
                 - Leased
@@ -146,9 +139,7 @@ spec:
               countBy:
                 default:
                 - client_id
-                description: |-
-                  The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match.
-                  An empty list makes one counter for all requests, and needs feature level 6.
+                description: The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match. An empty list makes one counter for all requests.
                 items:
                   maxLength: 256
                   minLength: 1
@@ -179,10 +170,7 @@ spec:
                 - Disabled
                 type: string
               keepUseFor:
-                description: |-
-                  For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same
-                  name that is created in that time continues from there. With 0s, deleting the policy resets all its clients.
-                  Defaults to 35d with `accounts`, and otherwise to 0s. Needs version 0.4 on all members.
+                description: For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same name that is created in that time continues from there. With 0s, deleting the policy resets all its clients. Defaults to 35d with `accounts`, and otherwise to 0s.
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -197,10 +185,7 @@ spec:
                   properties:
                     algorithm:
                       default: SlidingWindow
-                      description: |-
-                        How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at
-                        any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the
-                        calendar), `Concurrency` (slots that reservations take), `Balance` (never resets; needs `accounts`).
+                      description: 'How it counts: `FixedWindow` (starts with its first hit), `SlidingWindow` (counts the hits of the last window at any time), `TokenBucket` (refills steadily), `CalendarWindow` (a day, a month or another period of the calendar), `Concurrency` (slots that reservations take), `Balance` (never resets; needs `accounts`).'
                       enum:
                       - FixedWindow
                       - SlidingWindow
@@ -210,9 +195,7 @@ spec:
                       - Balance
                       type: string
                     blockFor:
-                      description: |-
-                        A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`,
-                        `SlidingWindow` and `TokenBucket`. Needs feature level 6.
+                      description: 'A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`, `SlidingWindow` and `TokenBucket`.'
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -228,9 +211,7 @@ spec:
                       nullable: true
                       type: integer
                     holdTimeout:
-                      description: |-
-                        The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being
-                        renewed. If a client vanishes, its slots are free again after that.
+                      description: The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being renewed. If a client vanishes, its slots are free again after that.
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -239,9 +220,7 @@ spec:
                       - message: is out of bounds; give 1s to 24h
                         rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''1s'') && duration(self) <= duration(''24h'')'
                     limit:
-                      description: |-
-                        Hits per window, or slots for `Concurrency`; 0 denies everything. For a `Balance`, the amount with which a new
-                        account starts.
+                      description: Hits per window, or slots for `Concurrency`; 0 denies everything. For a `Balance`, the amount with which a new account starts.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 0.0
@@ -254,9 +233,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     overflowTo:
-                      description: |-
-                        The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken
-                        once: from what is left of the period, and the rest from the balance.
+                      description: 'The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken once: from what is left of the period, and the rest from the balance.'
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -270,15 +247,12 @@ spec:
                       - Week
                       - Month
                       - Year
-                      nullable: true
                       type: string
                     soft:
-                      description: '`true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing. Needs feature level 4.'
+                      description: '`true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing.'
                       type: boolean
                     startsOn:
-                      description: |-
-                        The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1
-                        (Monday) to 7. Defaults to 1.
+                      description: 'The day on which a period starts: for `Month` 1 to 31, where a shorter month uses its last day; for `Week` 1 (Monday) to 7. Defaults to 1.'
                       format: int64
                       maximum: 31.0
                       minimum: 1.0
@@ -294,9 +268,7 @@ spec:
                       - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
                         rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     unit:
-                      description: |-
-                        The limit counts a request's cost in this unit, such as `tokens`, instead of its hits. Letters, digits, `.`, `_`
-                        and `-`. Not for `Concurrency`. Needs feature level 4.
+                      description: The limit counts a request's cost in this unit, such as `tokens`, instead of its hits. Letters, digits, `.`, `_` and `-`. Not for `Concurrency`.
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -378,13 +350,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               match:
-                description: |-
-                  Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the
-                  domain that has the `countBy` keys.
+                description: Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the domain that has the `countBy` keys.
                 items:
-                  description: |-
-                    A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
-                    and `any`.
+                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -394,9 +362,7 @@ spec:
                       - message: can only be true; leave the entry out to match without this key
                         rule: self
                     cidr:
-                      description: |-
-                        The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
-                        length stands for itself.
+                      description: The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a length stands for itself.
                       items:
                         maxLength: 49
                         pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
@@ -440,10 +406,7 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: |-
-                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
-                        final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
-                        feature level 6.
+                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -488,17 +451,13 @@ spec:
                 - Allow
                 type: string
               overdraft:
-                description: |-
-                  What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and
-                  charges everything: for costs that are known only afterwards.
+                description: 'What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and charges everything: for costs that are known only afterwards.'
                 enum:
                 - Deny
                 - Allow
                 type: string
               overrides:
-                description: |-
-                  Different limits for more specific matches. Of those with the highest priority, the most specific override
-                  applies; an exact value precedes the longest prefix. For more than a few clients, use `QuotaOverride` objects.
+                description: Different limits for more specific matches. Of those with the highest priority, the most specific override applies; an exact value precedes the longest prefix. For more than a few clients, use `QuotaOverride` objects.
                 items:
                   description: Different limits for more specific matches.
                   properties:
@@ -540,7 +499,7 @@ spec:
                             minLength: 1
                             type: string
                           soft:
-                            description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+                            description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing.
                             nullable: true
                             type: boolean
                           startsOn:
@@ -581,9 +540,7 @@ spec:
                     match:
                       description: Conditions that must all hold within the descriptor that matched the policy.
                       items:
-                        description: |-
-                          A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
-                          and `any`.
+                        description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                         properties:
                           any:
                             description: '`true` matches every value.'
@@ -593,9 +550,7 @@ spec:
                             - message: can only be true; leave the entry out to match without this key
                               rule: self
                           cidr:
-                            description: |-
-                              The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
-                              length stands for itself.
+                            description: The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a length stands for itself.
                             items:
                               maxLength: 49
                               pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
@@ -639,10 +594,7 @@ spec:
                             nullable: true
                             type: string
                           template:
-                            description: |-
-                              The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
-                              final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
-                              feature level 6.
+                            description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
                             maxLength: 256
                             nullable: true
                             type: string
@@ -675,9 +627,7 @@ spec:
                       - message: template is not valid in an override, because some spellings of other paths would escape the limit; write a separate policy with this template
                         rule: self.all(m, !has(m.template))
                     priority:
-                      description: |-
-                        Of the overrides that match a request, those with the highest priority come first, however specific the others
-                        are. Defaults to 0, and may be negative. Needs feature level 4.
+                      description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
                       format: int32
                       maximum: 2147483647.0
                       minimum: -2147483648.0
@@ -856,31 +806,23 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               denied:
-                description: |-
-                  The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`,
-                  `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.
+                description: 'The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`, `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.'
                 maxLength: 16
                 nullable: true
                 type: string
               deniedRequests:
-                description: |-
-                  A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of
-                  ten. It never decreases, and is updated at most every 30 s.
+                description: A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of ten. It never decreases, and is updated at most every 30 s.
                 format: int64
                 minimum: 0.0
                 nullable: true
                 type: integer
               disabledSince:
-                description: |-
-                  Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it
-                  and its counters.
+                description: Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it and its counters.
                 format: date-time
                 nullable: true
                 type: string
               enforcedOn:
-                description: |-
-                  Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down;
-                  the cluster's status shows that.
+                description: 'Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down; the cluster''s status shows that.'
                 maxLength: 16
                 nullable: true
                 type: string
@@ -901,9 +843,7 @@ spec:
                 nullable: true
                 type: integer
               warnings:
-                description: |-
-                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is
-                  rejected.
+                description: The warnings in the messages of the conditions, for programs. Absent if there are none, or if the policy is rejected.
                 items:
                   description: Something in an accepted object that may not work as intended.
                   properties:
@@ -912,17 +852,7 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: |-
-                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-                        removed `accounts` or `overflowTo`, or lowered `keepPeriods`.
-                        `CountsNothing`: no policy counts the binding's requests.
-                        `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
-                        precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
-                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
-                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
-                        `Unverified`: the operator cannot read something that could break a route of the binding.
-                        `LikelyMistake`: anything else. Later versions may add reasons.
+                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
                       maxLength: 64
                       minLength: 1
                       type: string

@@ -74,7 +74,7 @@ spec:
                     items:
                       properties:
                         fromRight:
-                          description: 'Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header. Needs version 0.4.'
+                          description: 'Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header.'
                           format: int32
                           maximum: 16.0
                           minimum: 1.0
@@ -141,8 +141,8 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   podLabels:
                     additionalProperties:
                       maxLength: 63
@@ -154,8 +154,8 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   resources:
                     description: 'The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 and 512Mi.'
                     nullable: true
@@ -165,6 +165,7 @@ spec:
                         maxProperties: 8
                         properties:
                           cpu:
+                            description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                             maxItems: 0
                             maxLength: 24
                             maxProperties: 0
@@ -178,12 +179,14 @@ spec:
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-preserve-unknown-fields: true
                           ephemeral-storage:
+                            description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-int-or-string: true
                           memory:
+                            description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
@@ -196,6 +199,7 @@ spec:
                         maxProperties: 8
                         properties:
                           cpu:
+                            description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                             maxItems: 0
                             maxLength: 24
                             maxProperties: 0
@@ -209,12 +213,14 @@ spec:
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-preserve-unknown-fields: true
                           ephemeral-storage:
+                            description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
                             pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                             x-kubernetes-int-or-string: true
                           memory:
+                            description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                             maxLength: 24
                             minimum: 0.0
                             nullable: true
@@ -345,9 +351,7 @@ spec:
                 nullable: true
                 type: integer
               countersMax:
-                description: |-
-                  The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent:
-                  the cluster keeps its bound, which begins at 4000000.
+                description: 'The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent: as many as fit into the memory limit, up to 4000000. A maximum that was set before stays.'
                 format: uint32
                 maximum: 1000000000.0
                 minimum: 1000.0
@@ -355,9 +359,7 @@ spec:
                 type: integer
               defaultLimit:
                 default: 10/60s
-                description: |-
-                  The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only
-                  when the cluster is created.
+                description: 'The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only when the cluster is created.'
                 maxLength: 45
                 pattern: ^(none|[0-9]{1,16}/([0-9]+[dw]|([0-9]+(h|m|s|ms))+))$
                 type: string
@@ -369,16 +371,14 @@ spec:
                 - message: is used only when the cluster is created, so it cannot change; use a QuotaPolicy instead
                   rule: self == oldSelf
               diskReserve:
-                description: 'Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi.'
+                description: 'Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi. A quantity, such as `512Mi` or `1.5Gi`.'
                 maxLength: 24
                 minimum: 0.0
                 nullable: true
                 pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                 x-kubernetes-int-or-string: true
               drainDelay:
-                description: |-
-                  How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move
-                  to other pods. Requests can fail if it is too short. The grace period of the pods is 20s longer. Absent: 10s.
+                description: 'How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move to other pods. Requests can fail if it is too short. The grace period of the pods is 20s longer. Absent: 10s.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -387,12 +387,11 @@ spec:
                 - message: is out of bounds; give 0s to 5m
                   rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 0 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''5m'')'
               env:
-                description: |-
-                  More environment variables of the limiter, as in a pod. Settings that have a field, or on which the operator depends,
-                  are refused.
+                description: More environment variables of the limiter, as in a pod. Settings that have a field, or on which the operator depends, are refused.
                 items:
                   properties:
                     name:
+                      description: The name of the variable.
                       maxLength: 128
                       pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
                       type: string
@@ -402,33 +401,42 @@ spec:
                       - message: the operator depends on this variable; remove it
                         rule: '!(self in [''ADMIN_HOST'', ''ADMIN_OPEN'', ''ADMIN_PORT'', ''ADVERTISE_HOST'', ''BIND_HOST'', ''BOOTSTRAP_EXPECT'', ''CLUSTERS'', ''DATA_DIR'', ''DISCOVERY_PORT'', ''GRPC_PORT'', ''HEALTH_PORT'', ''HOSTNAME'', ''KUBERNETES_SERVICE_HOST'', ''NODE_ID'', ''POD_IP'', ''POLICIES'', ''QUORATE_SERVER'', ''RAFT_PORT'', ''RAFT_VOL_DIR'', ''SERVER_PORT'', ''STOP_WITH_STDIN''])'
                     value:
+                      description: The value of the variable.
                       maxLength: 4096
                       type: string
                     valueFrom:
+                      description: Where the value comes from.
                       properties:
                         configMapKeyRef:
+                          description: A key of a ConfigMap in the cluster's namespace.
                           properties:
                             key:
+                              description: The key whose value is used.
                               maxLength: 253
                               minLength: 1
                               type: string
                             name:
+                              description: The name of the object.
                               maxLength: 253
                               minLength: 1
                               type: string
                             optional:
+                              description: Whether the object or its key may be missing.
                               type: boolean
                           required:
                           - key
                           - name
                           type: object
                         fieldRef:
+                          description: A field of the pod.
                           properties:
                             apiVersion:
+                              description: The version of the schema that `fieldPath` refers to.
                               enum:
                               - v1
                               type: string
                             fieldPath:
+                              description: The path of the field, such as `metadata.name`.
                               maxLength: 384
                               minLength: 1
                               type: string
@@ -436,12 +444,15 @@ spec:
                           - fieldPath
                           type: object
                         resourceFieldRef:
+                          description: A request or limit of the container.
                           properties:
                             divisor:
+                              description: 'The unit of the value. Absent: 1.'
                               maxLength: 24
                               minLength: 1
                               type: string
                             resource:
+                              description: The resource, such as `limits.memory`.
                               maxLength: 63
                               minLength: 1
                               type: string
@@ -449,16 +460,20 @@ spec:
                           - resource
                           type: object
                         secretKeyRef:
+                          description: A key of a Secret in the cluster's namespace.
                           properties:
                             key:
+                              description: The key whose value is used.
                               maxLength: 253
                               minLength: 1
                               type: string
                             name:
+                              description: The name of the object.
                               maxLength: 253
                               minLength: 1
                               type: string
                             optional:
+                              description: Whether the object or its key may be missing.
                               type: boolean
                           required:
                           - key
@@ -510,7 +525,7 @@ spec:
                     x-kubernetes-list-type: set
                   repository:
                     default: quorate/ratelimiter
-                    description: The image without its tag.
+                    description: The image without its tag. The chart's value `nodeImage.repository` sets the default for new clusters.
                     maxLength: 255
                     minLength: 1
                     pattern: ^[a-z0-9]([a-z0-9._:/-]*[a-z0-9])?$
@@ -518,6 +533,37 @@ spec:
                     x-kubernetes-validations:
                     - message: must not contain a tag; spec.version is the tag
                       rule: '!self.matches('':[^/]*$'')'
+                type: object
+              inheritedMetadata:
+                description: Labels and annotations for every object of this cluster, including its pods and claims. A change replaces the pods.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
+                    - message: argocd.argoproj.io/sync-options and compare-options are reserved for the operator, which keeps Argo CD from deleting volumes; remove them
+                      rule: '!(''argocd.argoproj.io/sync-options'' in self || ''argocd.argoproj.io/compare-options'' in self)'
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels of every object. Those in `podTemplate` and `backup` take precedence.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
+                      rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                 type: object
               log:
                 description: What the nodes log, and in which format.
@@ -534,8 +580,6 @@ spec:
                     enum:
                     - json
                     - text
-                    - null
-                    nullable: true
                     type: string
                 type: object
               network:
@@ -547,11 +591,14 @@ spec:
                     items:
                       properties:
                         ipBlock:
+                          description: A range of IP addresses.
                           properties:
                             cidr:
+                              description: The range, such as `10.0.0.0/8`.
                               maxLength: 43
                               type: string
                             except:
+                              description: Parts of the range that are excluded.
                               items:
                                 maxLength: 43
                                 type: string
@@ -566,15 +613,19 @@ spec:
                           - message: each range in except must be a smaller part of cidr
                             rule: '!isCIDR(self.cidr) || !has(self.except) || self.except.all(part, isCIDR(part) && cidr(self.cidr).containsCIDR(part) && cidr(part).prefixLength() > cidr(self.cidr).prefixLength())'
                         namespaceSelector:
+                          description: Selects namespaces by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -582,6 +633,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -602,6 +654,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -609,15 +662,19 @@ spec:
                                 rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         podSelector:
+                          description: Selects pods by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -625,6 +682,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -645,6 +703,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -663,11 +722,14 @@ spec:
                     items:
                       properties:
                         ipBlock:
+                          description: A range of IP addresses.
                           properties:
                             cidr:
+                              description: The range, such as `10.0.0.0/8`.
                               maxLength: 43
                               type: string
                             except:
+                              description: Parts of the range that are excluded.
                               items:
                                 maxLength: 43
                                 type: string
@@ -682,15 +744,19 @@ spec:
                           - message: each range in except must be a smaller part of cidr
                             rule: '!isCIDR(self.cidr) || !has(self.except) || self.except.all(part, isCIDR(part) && cidr(self.cidr).containsCIDR(part) && cidr(part).prefixLength() > cidr(self.cidr).prefixLength())'
                         namespaceSelector:
+                          description: Selects namespaces by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -698,6 +764,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -718,6 +785,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -725,15 +793,19 @@ spec:
                                 rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         podSelector:
+                          description: Selects pods by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -741,6 +813,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -761,6 +834,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -788,20 +862,26 @@ spec:
                     description: The affinity of the pods, as in a pod. Its anti-affinity applies in addition to `spread`.
                     properties:
                       nodeAffinity:
+                        description: On which nodes the pods run.
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler prefers for a new pod.
                             items:
                               properties:
                                 preference:
+                                  description: The term that has this weight.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -811,6 +891,7 @@ spec:
                                             - Lt
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -827,18 +908,22 @@ spec:
                                       maxItems: 16
                                       type: array
                                     matchFields:
+                                      description: Requirements for fields of the node. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             enum:
                                             - metadata.name
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 253
                                               type: string
@@ -853,6 +938,7 @@ spec:
                                       type: array
                                   type: object
                                 weight:
+                                  description: How much the term counts, from 1 to 100.
                                   format: int32
                                   maximum: 100.0
                                   minimum: 1.0
@@ -864,18 +950,23 @@ spec:
                             maxItems: 8
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler requires for a new pod.
                             properties:
                               nodeSelectorTerms:
+                                description: Terms of which a node must match one.
                                 items:
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -885,6 +976,7 @@ spec:
                                             - Lt
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -901,18 +993,22 @@ spec:
                                       maxItems: 16
                                       type: array
                                     matchFields:
+                                      description: Requirements for fields of the node. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             enum:
                                             - metadata.name
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 253
                                               type: string
@@ -934,22 +1030,29 @@ spec:
                             type: object
                         type: object
                       podAffinity:
+                        description: Near which other pods the pods run.
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler prefers for a new pod.
                             items:
                               properties:
                                 podAffinityTerm:
+                                  description: The term that has this weight.
                                   properties:
                                     labelSelector:
+                                      description: Selects pods by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -957,6 +1060,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -977,6 +1081,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -984,6 +1089,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     matchLabelKeys:
+                                      description: Labels whose values a selected pod must share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -991,6 +1097,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     mismatchLabelKeys:
+                                      description: Labels whose values a selected pod must not share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -998,15 +1105,19 @@ spec:
                                       maxItems: 16
                                       type: array
                                     namespaceSelector:
+                                      description: Selects namespaces by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -1014,6 +1125,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1034,6 +1146,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -1041,6 +1154,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     namespaces:
+                                      description: The namespaces of the selected pods.
                                       items:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1048,6 +1162,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     topologyKey:
+                                      description: Nodes with the same value of this label form one topology domain, such as a zone.
                                       maxLength: 316
                                       pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                       type: string
@@ -1055,6 +1170,7 @@ spec:
                                   - topologyKey
                                   type: object
                                 weight:
+                                  description: How much the term counts, from 1 to 100.
                                   format: int32
                                   maximum: 100.0
                                   minimum: 1.0
@@ -1066,18 +1182,23 @@ spec:
                             maxItems: 8
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler requires for a new pod.
                             items:
                               properties:
                                 labelSelector:
+                                  description: Selects pods by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -1085,6 +1206,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1105,6 +1227,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -1112,6 +1235,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 matchLabelKeys:
+                                  description: Labels whose values a selected pod must share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -1119,6 +1243,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 mismatchLabelKeys:
+                                  description: Labels whose values a selected pod must not share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -1126,15 +1251,19 @@ spec:
                                   maxItems: 16
                                   type: array
                                 namespaceSelector:
+                                  description: Selects namespaces by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -1142,6 +1271,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1162,6 +1292,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -1169,6 +1300,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 namespaces:
+                                  description: The namespaces of the selected pods.
                                   items:
                                     maxLength: 63
                                     pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1176,6 +1308,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 topologyKey:
+                                  description: Nodes with the same value of this label form one topology domain, such as a zone.
                                   maxLength: 316
                                   pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                   type: string
@@ -1186,22 +1319,29 @@ spec:
                             type: array
                         type: object
                       podAntiAffinity:
+                        description: Away from which other pods the pods run.
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler prefers for a new pod.
                             items:
                               properties:
                                 podAffinityTerm:
+                                  description: The term that has this weight.
                                   properties:
                                     labelSelector:
+                                      description: Selects pods by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -1209,6 +1349,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1229,6 +1370,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -1236,6 +1378,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     matchLabelKeys:
+                                      description: Labels whose values a selected pod must share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -1243,6 +1386,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     mismatchLabelKeys:
+                                      description: Labels whose values a selected pod must not share with the new pod.
                                       items:
                                         maxLength: 316
                                         pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -1250,15 +1394,19 @@ spec:
                                       maxItems: 16
                                       type: array
                                     namespaceSelector:
+                                      description: Selects namespaces by their labels.
                                       properties:
                                         matchExpressions:
+                                          description: Requirements for labels. All must hold.
                                           items:
                                             properties:
                                               key:
+                                                description: The key whose value is used.
                                                 maxLength: 316
                                                 pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                                 type: string
                                               operator:
+                                                description: How the key's value is compared with `values`.
                                                 enum:
                                                 - In
                                                 - NotIn
@@ -1266,6 +1414,7 @@ spec:
                                                 - DoesNotExist
                                                 type: string
                                               values:
+                                                description: The values to compare with.
                                                 items:
                                                   maxLength: 63
                                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1286,6 +1435,7 @@ spec:
                                             maxLength: 63
                                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                             type: string
+                                          description: Labels that must have these values.
                                           maxProperties: 16
                                           type: object
                                           x-kubernetes-validations:
@@ -1293,6 +1443,7 @@ spec:
                                             rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                       type: object
                                     namespaces:
+                                      description: The namespaces of the selected pods.
                                       items:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1300,6 +1451,7 @@ spec:
                                       maxItems: 16
                                       type: array
                                     topologyKey:
+                                      description: Nodes with the same value of this label form one topology domain, such as a zone.
                                       maxLength: 316
                                       pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                       type: string
@@ -1307,6 +1459,7 @@ spec:
                                   - topologyKey
                                   type: object
                                 weight:
+                                  description: How much the term counts, from 1 to 100.
                                   format: int32
                                   maximum: 100.0
                                   minimum: 1.0
@@ -1318,18 +1471,23 @@ spec:
                             maxItems: 8
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
+                            description: What the scheduler requires for a new pod.
                             items:
                               properties:
                                 labelSelector:
+                                  description: Selects pods by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -1337,6 +1495,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1357,6 +1516,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -1364,6 +1524,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 matchLabelKeys:
+                                  description: Labels whose values a selected pod must share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -1371,6 +1532,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 mismatchLabelKeys:
+                                  description: Labels whose values a selected pod must not share with the new pod.
                                   items:
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -1378,15 +1540,19 @@ spec:
                                   maxItems: 16
                                   type: array
                                 namespaceSelector:
+                                  description: Selects namespaces by their labels.
                                   properties:
                                     matchExpressions:
+                                      description: Requirements for labels. All must hold.
                                       items:
                                         properties:
                                           key:
+                                            description: The key whose value is used.
                                             maxLength: 316
                                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                             type: string
                                           operator:
+                                            description: How the key's value is compared with `values`.
                                             enum:
                                             - In
                                             - NotIn
@@ -1394,6 +1560,7 @@ spec:
                                             - DoesNotExist
                                             type: string
                                           values:
+                                            description: The values to compare with.
                                             items:
                                               maxLength: 63
                                               pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1414,6 +1581,7 @@ spec:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                         type: string
+                                      description: Labels that must have these values.
                                       maxProperties: 16
                                       type: object
                                       x-kubernetes-validations:
@@ -1421,6 +1589,7 @@ spec:
                                         rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                                   type: object
                                 namespaces:
+                                  description: The namespaces of the selected pods.
                                   items:
                                     maxLength: 63
                                     pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1428,6 +1597,7 @@ spec:
                                   maxItems: 16
                                   type: array
                                 topologyKey:
+                                  description: Nodes with the same value of this label form one topology domain, such as a zone.
                                   maxLength: 316
                                   pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                   type: string
@@ -1461,23 +1631,28 @@ spec:
                     items:
                       properties:
                         effect:
+                          description: 'The effect of the taint. Absent: all effects.'
                           enum:
                           - NoSchedule
                           - PreferNoSchedule
                           - NoExecute
                           type: string
                         key:
+                          description: 'The key of the taint. Absent: all keys.'
                           maxLength: 316
                           type: string
                         operator:
+                          description: Whether the taint must have `value`, or only exist.
                           enum:
                           - Equal
                           - Exists
                           type: string
                         tolerationSeconds:
+                          description: 'How long a pod stays on a node with the taint. Absent: for ever.'
                           format: int64
                           type: integer
                         value:
+                          description: The value of the taint.
                           maxLength: 63
                           pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                           type: string
@@ -1490,21 +1665,23 @@ spec:
                     maxItems: 32
                     type: array
                   topologySpreadConstraints:
-                    description: |-
-                      How the pods are spread over zones or other domains, as in a pod. A constraint without `labelSelector` counts the
-                      pods of this cluster.
+                    description: How the pods are spread over zones or other domains, as in a pod. A constraint without `labelSelector` counts the pods of this cluster.
                     items:
                       properties:
                         labelSelector:
+                          description: Selects pods by their labels.
                           properties:
                             matchExpressions:
+                              description: Requirements for labels. All must hold.
                               items:
                                 properties:
                                   key:
+                                    description: The key whose value is used.
                                     maxLength: 316
                                     pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
                                   operator:
+                                    description: How the key's value is compared with `values`.
                                     enum:
                                     - In
                                     - NotIn
@@ -1512,6 +1689,7 @@ spec:
                                     - DoesNotExist
                                     type: string
                                   values:
+                                    description: The values to compare with.
                                     items:
                                       maxLength: 63
                                       pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -1532,6 +1710,7 @@ spec:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
                                 type: string
+                              description: Labels that must have these values.
                               maxProperties: 16
                               type: object
                               x-kubernetes-validations:
@@ -1539,6 +1718,7 @@ spec:
                                 rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                           type: object
                         matchLabelKeys:
+                          description: Labels whose values a selected pod must share with the new pod.
                           items:
                             maxLength: 316
                             pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
@@ -1546,28 +1726,34 @@ spec:
                           maxItems: 16
                           type: array
                         maxSkew:
+                          description: The largest difference in the number of pods between two topology domains.
                           format: int32
                           minimum: 1.0
                           type: integer
                         minDomains:
+                          description: With fewer topology domains, the missing ones count as empty.
                           format: int32
                           minimum: 1.0
                           type: integer
                         nodeAffinityPolicy:
+                          description: Whether only nodes that fit the pod's node affinity and selector count.
                           enum:
                           - Honor
                           - Ignore
                           type: string
                         nodeTaintsPolicy:
+                          description: Whether only nodes whose taints the pod tolerates count.
                           enum:
                           - Honor
                           - Ignore
                           type: string
                         topologyKey:
+                          description: Nodes with the same value of this label form one topology domain, such as a zone.
                           maxLength: 316
                           pattern: ^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                           type: string
                         whenUnsatisfiable:
+                          description: What happens to a pod that would exceed `maxSkew`.
                           enum:
                           - DoNotSchedule
                           - ScheduleAnyway
@@ -1601,12 +1787,10 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   generation:
-                    description: |-
-                      The generation of the pod template. The default depends only on the version: 1 for a version below 0.2, 2 for
-                      later ones. Set an older generation to keep the template while you upgrade the version.
+                    description: 'The generation of the pod template. Absent: the newest that the version supports. Set the current generation to keep the template while you upgrade the version.'
                     format: int32
                     maximum: 2.0
                     minimum: 1.0
@@ -1623,8 +1807,8 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   priorityClassName:
                     description: The priority class of the pods.
                     maxLength: 253
@@ -1643,14 +1827,10 @@ spec:
                     enum:
                     - Fixed
                     - Platform
-                    - null
-                    nullable: true
                     type: string
                 type: object
               rateReset:
-                description: |-
-                  Whether `POST /rate/reset` is enabled. Every client can then reset its own quota, unless `clients` asks for tokens.
-                  Absent: false.
+                description: 'Whether `POST /rate/reset` is enabled. Every client can then reset its own quota, unless `clients` asks for tokens. Absent: false.'
                 nullable: true
                 type: boolean
               recovery:
@@ -1668,9 +1848,7 @@ spec:
                     - message: is out of bounds; give 10s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
                   replaceLostDiskInterval:
-                    description: |-
-                      The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty
-                      the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.
+                    description: 'The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1680,16 +1858,36 @@ spec:
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
                 type: object
               redisProtocol:
-                description: |-
-                  Whether the pods and the Services for clients serve the Redis protocol, on the port `redis` (6379). Every client can
-                  then change all keys, unless `clients` asks for tokens. A change replaces the pods. Absent: false.
+                description: 'Whether the pods and the Services for clients serve the Redis protocol, on the port `redis` (6379). Every client can then change all keys, unless `clients` asks for tokens. A change replaces the pods. Absent: false.'
                 nullable: true
                 type: boolean
+              replaceMembers:
+                description: Members to replace, one at a time. Each leaves the cluster, its volume is deleted, and its pod joins again with a new one. `kubectl quorate replace` adds an entry.
+                items:
+                  description: A request to replace one member and its volume.
+                  properties:
+                    claimUID:
+                      description: The `metadata.uid` of the pod's claim. The entry has no effect once the pod has another claim, so it can stay.
+                      maxLength: 36
+                      pattern: ^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$
+                      type: string
+                    pod:
+                      description: The name of the member's pod, such as `edge-1`.
+                      maxLength: 63
+                      pattern: ^[a-z][-a-z0-9]*-[0-9]+$
+                      type: string
+                  required:
+                  - claimUID
+                  - pod
+                  type: object
+                maxItems: 9
+                type: array
+                x-kubernetes-list-map-keys:
+                - pod
+                x-kubernetes-list-type: map
               replicas:
                 default: 3
-                description: |-
-                  The number of pods. The largest odd number of at most five are voters, and the others are learners, because an
-                  even number of voters is no safer.
+                description: The number of pods. The largest odd number of at most five are voters, and the others are learners, because an even number of voters is no safer.
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
@@ -1706,6 +1904,7 @@ spec:
                     maxProperties: 8
                     properties:
                       cpu:
+                        description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                         maxItems: 0
                         maxLength: 24
                         maxProperties: 0
@@ -1719,12 +1918,14 @@ spec:
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-preserve-unknown-fields: true
                       ephemeral-storage:
+                        description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-int-or-string: true
                       memory:
+                        description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
@@ -1737,6 +1938,7 @@ spec:
                     maxProperties: 8
                     properties:
                       cpu:
+                        description: CPU, in cores. A quantity, such as `2`, `0.5` or `500m`.
                         maxItems: 0
                         maxLength: 24
                         maxProperties: 0
@@ -1750,12 +1952,14 @@ spec:
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-preserve-unknown-fields: true
                       ephemeral-storage:
+                        description: Local disk space, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
                         pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                         x-kubernetes-int-or-string: true
                       memory:
+                        description: Memory, in bytes. A quantity, such as `512Mi` or `1.5Gi`.
                         maxLength: 24
                         minimum: 0.0
                         nullable: true
@@ -1778,18 +1982,14 @@ spec:
                     nullable: true
                     type: string
                   from:
-                    description: |-
-                      `s3://BUCKET/KEY`, or a path in a claim. With `/` at the end: the newest backup in that directory. Absent: the
-                      cluster waits for `kubectl quorate restore`.
+                    description: '`s3://BUCKET/KEY`, or a path in a claim. With `/` at the end: the newest backup in that directory. Absent: the cluster waits for `kubectl quorate restore`.'
                     maxLength: 512
                     minLength: 1
                     nullable: true
                     pattern: ^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$
                     type: string
                   lockPause:
-                    description: |-
-                      How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the
-                      longest `ttl` plus `lockDelay` ever granted, at least 1m.
+                    description: 'How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the longest `ttl` plus `lockDelay` ever granted, at least 1m.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1798,9 +1998,7 @@ spec:
                     - message: is out of bounds; give 0s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''24h'')'
                   optional:
-                    description: |-
-                      Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never
-                      does. It requires version 0.4.
+                    description: Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never does.
                     nullable: true
                     type: boolean
                   s3:
@@ -1856,9 +2054,7 @@ spec:
                 properties:
                   progressDeadline:
                     default: 10m
-                    description: |-
-                      The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that
-                      delay is added.
+                    description: The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that delay is added.
                     maxLength: 40
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                     type: string
@@ -1887,13 +2083,11 @@ spec:
                     x-kubernetes-validations:
                     - message: a key is not valid; use up to 63 letters, digits, '-', '_' and '.', after an optional DNS name and '/'
                       rule: self.all(key, key.matches('(?i)^([a-z0-9][-a-z0-9.]*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
-                    - message: the prefixes app.kubernetes.io/ and quorate.dev/ are reserved for the operator; use another prefix
-                      rule: self.all(key, !key.startsWith('app.kubernetes.io/') && !key.startsWith('quorate.dev/'))
+                    - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
+                      rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   headless:
                     default: false
-                    description: |-
-                      Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC
-                      clients can spread their requests.
+                    description: Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC clients can spread their requests.
                     type: boolean
                   trafficDistribution:
                     description: 'Which pods it prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.'
@@ -1901,8 +2095,6 @@ spec:
                     - PreferClose
                     - PreferSameZone
                     - PreferSameNode
-                    - null
-                    nullable: true
                     type: string
                   type:
                     description: 'The type of the Service that has the cluster''s name. Absent: `ClusterIP`.'
@@ -1910,8 +2102,6 @@ spec:
                     - ClusterIP
                     - NodePort
                     - LoadBalancer
-                    - null
-                    nullable: true
                     type: string
                 type: object
               storage:
@@ -1945,7 +2135,7 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion.
+                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
@@ -1955,16 +2145,14 @@ spec:
                     - message: is too small; give at least 256Mi
                       rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''256Mi'')) >= 0'
                   storageClassName:
-                    description: The storage class. Defaults to the default class of the Kubernetes cluster. It can change only while no volume exists.
+                    description: The storage class. Defaults to the default class of the Kubernetes cluster. A change replaces the members whose volumes have another class, one at a time. Removing the field keeps the volumes.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     type: string
                 type: object
               tenants:
-                description: |-
-                  In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` admits a
-                  namespace only for the domain of its own name.
+                description: In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` admits a namespace only for the domain of its own name.
                 items:
                   description: The domains in which some namespaces may set quotas.
                   properties:
@@ -1982,12 +2170,15 @@ spec:
                       description: Selects namespaces by their labels.
                       properties:
                         matchExpressions:
+                          description: Requirements for labels. All must hold.
                           items:
                             properties:
                               key:
+                                description: The key whose value is used.
                                 maxLength: 316
                                 type: string
                               operator:
+                                description: How the key's value is compared with `values`.
                                 enum:
                                 - In
                                 - NotIn
@@ -1995,6 +2186,7 @@ spec:
                                 - DoesNotExist
                                 type: string
                               values:
+                                description: The values to compare with.
                                 items:
                                   maxLength: 63
                                   type: string
@@ -2010,6 +2202,7 @@ spec:
                           additionalProperties:
                             maxLength: 63
                             type: string
+                          description: Labels that must have these values.
                           maxProperties: 16
                           type: object
                       type: object
@@ -2020,9 +2213,7 @@ spec:
                 maxItems: 64
                 type: array
               tls:
-                description: |-
-                  How nodes encrypt what they send to each other. Absent: they continue as before. Clusters created at version 0.2
-                  or later begin with encryption, and older ones without.
+                description: 'How nodes encrypt what they send to each other. Absent: a new cluster encrypts, and an existing one keeps its mode.'
                 nullable: true
                 properties:
                   issuer:
@@ -2071,9 +2262,7 @@ spec:
                     nullable: true
                     type: string
                   secretName:
-                    description: |-
-                      The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster's namespace. The certificate must contain the
-                      URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`.
+                    description: The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster's namespace. The certificate must contain the URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2107,9 +2296,7 @@ spec:
                 type: object
               ui:
                 default: false
-                description: |-
-                  Whether each node serves a page about the cluster at `/ui` on its data port. Everybody who reaches the port can then
-                  see the names of clients and how much they use, unless `clients` asks for tokens.
+                description: Whether each node serves a page about the cluster at `/ui` on its data port. Everybody who reaches the port can then see the names of clients and how much they use, unless `clients` asks for tokens.
                 type: boolean
               version:
                 description: The limiter's version, which is the image's tag. Upgrading the operator does not change it and restarts no pods.
@@ -2158,26 +2345,38 @@ spec:
                 nullable: true
                 properties:
                   countersMax:
-                    description: The maximum number of counters that is in force. Nodes report it from version 0.3.
+                    description: The maximum number of counters that is in force.
                     format: int64
                     nullable: true
                     type: integer
+                  defaultCountersMax:
+                    description: 'The maximum that the operator has chosen for `memoryLimit`. Absent: the maximum comes from elsewhere, such as `spec.countersMax`, and does not follow the limit.'
+                    format: int64
+                    nullable: true
+                    type: integer
+                  memoryLimit:
+                    description: The smallest memory limit in the spec and the pods. A quantity, such as `512Mi` or `1.5Gi`.
+                    maxLength: 24
+                    minimum: 0.0
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
+                    x-kubernetes-int-or-string: true
                   memoryNeeded:
-                    description: The memory that a pod needs at its peak when all counters are in use.
+                    description: The memory that a pod needs at its peak when all counters are in use. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                     x-kubernetes-int-or-string: true
                   storage:
-                    description: The actual size of the smallest volume.
+                    description: The actual size of the smallest volume. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                     x-kubernetes-int-or-string: true
                   storageNeeded:
-                    description: The volume that a pod needs when all counters are in use.
+                    description: The volume that a pod needs when all counters are in use. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
@@ -2185,9 +2384,7 @@ spec:
                     x-kubernetes-int-or-string: true
                 type: object
               certificateExpiresAt:
-                description: |-
-                  When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no
-                  operator manages the cluster.
+                description: When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no operator manages the cluster.
                 format: date-time
                 type: string
               clusterId:
@@ -2196,10 +2393,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: |-
-                  `Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`;
-                  `BackedUp` with `spec.backup`;
-                  `Reconciling` or `Stalled` while the cluster does not match its spec.
+                description: '`Ready`, `Progressing`, `Degraded`, `QuorumHealthy`, `Upgradeable`, `Encrypted` and `ClocksSynchronized`; `BackedUp` with `spec.backup`; `Reconciling` or `Stalled` while the cluster does not match its spec.'
                 items:
                   properties:
                     lastTransitionTime:
@@ -2242,7 +2436,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               featureLevel:
-                description: 'The feature level: the highest that all members support. Absent while the leader runs a release before 0.4.'
+                description: 'The feature level: the highest that all members support.'
                 format: int64
                 nullable: true
                 type: integer
@@ -2261,9 +2455,7 @@ spec:
                       maxLength: 16
                       type: string
                     lag:
-                      description: |-
-                        The approximate number of log entries by which it lags behind the leader: 0 (up to 1000, which counts as caught
-                        up), 1000, 10000 and so on.
+                      description: 'The approximate number of log entries by which it lags behind the leader: 0 (up to 1000, which counts as caught up), 1000, 10000 and so on.'
                       format: int64
                       nullable: true
                       type: integer
@@ -2303,6 +2495,37 @@ spec:
                   type: string
                 maxItems: 5
                 type: array
+              observed:
+                description: The storage class and the restart that the operator has seen last, and what remains to be replaced for them.
+                nullable: true
+                properties:
+                  outdatedClaims:
+                    default: []
+                    description: The uids of the claims that had another class when it changed.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 32
+                    type: array
+                  outdatedPods:
+                    default: []
+                    description: The uids of the pods that it has yet to restart.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 32
+                    type: array
+                  restartedAt:
+                    description: The time of the last `kubectl rollout restart`.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  storageClassName:
+                    description: The last value of `spec.storage.storageClassName` that has taken effect.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                type: object
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -2320,6 +2543,7 @@ spec:
                     - ScaleDown
                     - ReplacePod
                     - ReclaimClaim
+                    - ReplaceMember
                     type: string
                   pod:
                     description: The pod that it changes; absent if it changes the whole cluster.
@@ -2364,9 +2588,7 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: |-
-                          The number of those from before an adoption or a restore. They stay in force although their resources have not
-                          been applied yet.
+                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
@@ -2381,7 +2603,7 @@ spec:
                     nullable: true
                     type: string
                   overrides:
-                    description: The overrides of these policies. Absent for nodes before 0.3.
+                    description: The overrides of these policies.
                     nullable: true
                     properties:
                       clusterId:
@@ -2396,16 +2618,12 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: |-
-                          The number of those from before an adoption or a restore. They stay in force although their resources have not
-                          been applied yet.
+                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
                   retained:
-                    description: |-
-                      Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources
-                      have not been applied yet. At most 64 are listed.
+                    description: Policies from before an adoption or a restore, as `namespace/name`. They stay in force although their resources have not been applied yet. At most 64 are listed.
                     items:
                       maxLength: 507
                       type: string
@@ -2442,12 +2660,25 @@ spec:
                 description: The restore that is pending, or from which the cluster started.
                 nullable: true
                 properties:
+                  backupTime:
+                    description: The time of the data in `file`. What the lost cluster decided later is missing.
+                    format: date-time
+                    type: string
                   completed:
                     default: false
                     description: Whether the cluster was restored.
                     type: boolean
+                  completionTime:
+                    description: When the cluster was restored.
+                    format: date-time
+                    type: string
                   failure:
                     description: Why the restore fails.
+                    maxLength: 512
+                    nullable: true
+                    type: string
+                  file:
+                    description: The backup that `spec.restore` has used. It needs version 0.6.
                     maxLength: 512
                     nullable: true
                     type: string
@@ -2533,8 +2764,6 @@ spec:
           rule: '!has(self.spec.restore) || !has(self.spec.restore.optional) || !self.spec.version.matches(''^0*0[.]0*[0123][.]'')'
         - message: 'spec.storage.size: volumes cannot shrink; give at least status.capacity.storage'
           rule: '!(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage)) || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(int(oldSelf.spec.storage.size)))) >= 0 || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size))).compareTo((oldSelf.status.capacity.storage == string(oldSelf.status.capacity.storage) ? quantity(oldSelf.status.capacity.storage) : quantity(''0'').add(int(oldSelf.status.capacity.storage)))) >= 0'
-        - message: 'spec.storage.storageClassName: the storage class of existing volumes cannot change; create another cluster'
-          rule: '!(has(oldSelf.status) && has(oldSelf.status.capacity) && has(oldSelf.status.capacity.storage)) || (has(self.spec.storage.storageClassName) == has(oldSelf.spec.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName))'
         - message: 'spec.diskReserve: is too large; give at most half of spec.storage.size'
           rule: '!has(self.spec.diskReserve) || (self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve))).add((self.spec.diskReserve == string(self.spec.diskReserve) ? quantity(self.spec.diskReserve) : quantity(''0'').add(int(self.spec.diskReserve)))).compareTo((self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(int(self.spec.storage.size)))) <= 0'
         - message: spec.backup and spec.restore require version 0.3 or later, and generation 2 of the pod template

@@ -33,6 +33,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Enforced')].reason
       name: Reason
       type: string
+    - jsonPath: .status.warnings[0].reason
+      name: Warnings
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -52,9 +55,7 @@ spec:
                 description: '`true` exempts these requests from the policy: it neither counts nor denies them.'
                 type: boolean
               expiresAt:
-                description: |-
-                  The time from which it has no effect, in RFC 3339, such as `2027-01-31T00:00:00Z`. The object stays until it is
-                  deleted.
+                description: The time from which it has no effect, in RFC 3339, such as `2027-01-31T00:00:00Z`. The object stays until it is deleted.
                 format: date-time
                 maxLength: 64
                 nullable: true
@@ -95,7 +96,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     soft:
-                      description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+                      description: Whether a `CalendarWindow` or `Balance` only counts, and denies nothing.
                       nullable: true
                       type: boolean
                     startsOn:
@@ -139,9 +140,7 @@ spec:
               match:
                 description: Conditions that must all hold within the descriptor that matched the policy. At least one must be without `not`.
                 items:
-                  description: |-
-                    A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template`
-                    and `any`.
+                  description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
                       description: '`true` matches every value.'
@@ -151,9 +150,7 @@ spec:
                       - message: can only be true; leave the entry out to match without this key
                         rule: self
                     cidr:
-                      description: |-
-                        The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a
-                        length stands for itself.
+                      description: The value is an IP address in one of these networks, such as `10.0.0.0/8` or `fd00::/8`. An address without a length stands for itself.
                       items:
                         maxLength: 49
                         pattern: ^[0-9a-fA-F:.]+(/[0-9]{1,3})?$
@@ -197,10 +194,7 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: |-
-                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
-                        final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
-                        feature level 6.
+                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -249,9 +243,7 @@ spec:
                 - name
                 type: object
               priority:
-                description: |-
-                  Of the overrides that match a request, those with the highest priority come first, however specific the others
-                  are. Defaults to 0, and may be negative. Needs feature level 4.
+                description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -332,9 +324,7 @@ spec:
                 nullable: true
                 type: integer
               warnings:
-                description: |-
-                  The warnings in the messages of the conditions, for programs. Absent if there are none, or if the override is not
-                  accepted.
+                description: The warnings in the messages of the conditions, for programs. Absent if there are none, or if the override is not accepted.
                 items:
                   description: Something in an accepted object that may not work as intended.
                   properties:
@@ -343,17 +333,7 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: |-
-                        The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-                        removed `accounts` or `overflowTo`, or lowered `keepPeriods`.
-                        `CountsNothing`: no policy counts the binding's requests.
-                        `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
-                        precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-                        policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
-                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
-                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
-                        `Unverified`: the operator cannot read something that could break a route of the binding.
-                        `LikelyMistake`: anything else. Later versions may add reasons.
+                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
                       maxLength: 64
                       minLength: 1
                       type: string
