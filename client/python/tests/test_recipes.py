@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -18,6 +19,8 @@ from .waiting import eventually
 
 PAGES = sorted(page for page in (REPOSITORY / "docs/recipes").glob("*.md") if page.stem != "index")
 assert PAGES
+POLICY_TESTS = sorted((REPOSITORY / "docs/recipes/tests").glob("*.yaml"))
+assert POLICY_TESTS
 
 
 @pytest.fixture(scope="module")
@@ -25,6 +28,10 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """All recipes share them, so none may disturb another."""
     with Cluster(tmp_path_factory.mktemp("recipes"), POLICIES) as cluster:
         yield cluster
+
+
+def file_name(text_before_block: str) -> str:
+    return str(re.findall(r"as `(.+?)`", text_before_block)[-1])
 
 
 def listens(port: int) -> bool:
@@ -48,10 +55,19 @@ def test_recipe_prints_what_it_shows(page: Path, nodes: Cluster, tmp_path: Path)
                 assert re.fullmatch(".*".join(map(re.escape, content.split("…"))), printed, re.DOTALL), printed
                 compared += 1
             elif language != "sh":
-                (tmp_path / re.findall(r"as `(.+?)`", before)[-1]).write_text(here)
+                (tmp_path / file_name(before)).write_text(here)
             elif here.startswith("uvicorn"):
                 servers.callback(servers.enter_context(subprocess.Popen(here.split(), cwd=tmp_path, env=env)).kill)
                 eventually(lambda: listens(port))
             else:
                 printed = subprocess.check_output(["bash", "-ec", here], text=True, timeout=120, cwd=tmp_path, env=env)
     assert compared
+
+
+@pytest.mark.parametrize("tests", POLICY_TESTS, ids=lambda tests: tests.stem)
+def test_policy_of_recipe_passes_its_tests(tests: Path, tmp_path: Path) -> None:
+    for before, language, content in blocks(REPOSITORY / f"docs/recipes/{tests.stem}.md"):
+        if language == "yaml":
+            (tmp_path / file_name(before)).write_text(content)
+    (tmp_path / "tests").mkdir()
+    subprocess.run([PROGRAM, "test", shutil.copy(tests, tmp_path / "tests")], check=True, timeout=120)
