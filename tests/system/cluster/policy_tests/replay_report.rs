@@ -63,13 +63,13 @@ fn templates_read_long_paths_and_too_long_ones_are_denied() {
 
 #[test]
 fn five_most_denied_clients_are_listed_as_text_and_ties_by_name() {
-    let paths = ["/f", "/e", "/d", "/c", "/b", r"/a\x1B[2J\x0A", "/z", "/z"];
+    let paths = ["/f", "/e", "/d", "/c", "/b", r"/a\x0A\x1B[2J", "/z", "/z"];
     let log = paths.map(|path| line(1, NOON, path)).concat().repeat(2);
     let printed = replay(&policy("p", &format!("countBy: [path], {ONE_A_MINUTE}")), &log, &[]);
     let table = r"
   DENIED  PEAK  CLIENT
        3     4  path=/z
-       1     2  path=/a\u{1b}[2J\u{a}
+       1     2  path=/a\u{a}\u{1b}[2J
        1     2  path=/b
        1     2  path=/c
        1     2  path=/d
