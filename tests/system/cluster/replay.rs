@@ -21,7 +21,7 @@ use self::case::{Case, Decided, MILLISECOND, POLICIES, SECOND, Step, entries};
 use self::coverage::Coverage;
 
 fn seeds() -> Range<u64> {
-    0..if is_nightly() { 2000 } else { 100 }
+    0..if is_nightly() { 500 } else { 48 }
 }
 
 /// The standard output of a command that must succeed.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use quorate_api::spec::{OverrideDocument, PolicyDocument};
 use quorate_limits::feature_level::LATEST;
-use quorate_limits::{Consistency, Date, Enforcement, Policy, PolicyName, QuotaOverride, Request};
+use quorate_limits::{Algorithm, Consistency, Date, Enforcement, Limit, Policy, PolicyName, QuotaOverride, Request};
 use quorate_model::{Generator, History, Verdict, Violation};
 use serde_json::{Value, json};
 
@@ -102,10 +102,16 @@ impl Case {
     /// The generator also makes objects that no file may have. Those are left out.
     fn add_policy(&mut self, generator: &mut Generator, name: &PolicyName) {
         let valid = |_| Policy::try_from(&PolicyDocument::from(&generator.policy(name.clone()))).ok();
-        let policy = (0..100).find_map(valid).unwrap();
+        // Few requests must reach a limit, and the generator seldom makes a balance that they use up.
+        let wants_balance = self.seed.is_multiple_of(12);
+        let is_reached = |it: &Limit| {
+            it.limit <= 30 && (!wants_balance || (it.algorithm == Algorithm::Balance && it.unit.is_none() && !it.soft))
+        };
+        let policy = (0..10_000).filter_map(valid).find(|it| it.limits.iter().any(is_reached)).unwrap();
         for _ in 0..generator.below(4) {
             let name = PolicyName { namespace: name.namespace.clone(), name: format!("o{}", self.overrides.len()) };
-            let object = QuotaOverride { name, ..generator.quota_override(&policy, self.start) };
+            let expires_at = generator.happens(60).then(|| Date(self.start.0 + generator.below(90) * SECOND));
+            let object = QuotaOverride { name, expires_at, ..generator.quota_override(&policy, self.start) };
             self.overrides.extend(QuotaOverride::try_from(&OverrideDocument::from(&object)));
         }
         self.policies.push(policy);
