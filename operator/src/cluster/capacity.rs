@@ -2,6 +2,7 @@
 //! repeated and restart no pod, so they need no operation and run next to whatever the planner does. Memory or a volume
 //! that is too small for the bound is reported, and never changed. A bound that nobody has chosen follows the memory limit.
 
+use kube::ResourceExt as _;
 use quorate_crds::capacity_status::CapacityStatus;
 use quorate_crds::quantity::Quantity;
 use quorate_crds::{RateLimitClusterSpec, RateLimitClusterStatus, Reason};
@@ -12,6 +13,7 @@ use super::validate::DesiredCluster;
 use super::volumes;
 use crate::context::Context;
 use crate::limiter::{Limiters, Target};
+use crate::names::CLUSTER_ID_ANNOTATION;
 use crate::version::numbers;
 
 const MIB: u64 = 1 << 20;
@@ -50,7 +52,7 @@ pub(super) async fn reconcile(
     let memory = NodeMemory::of(spec);
     let memory_limit = smallest_limit(spec, &observation.pods);
     let default = memory_limit.as_ref().map_or(INITIAL_BOUND, |limit| memory.counters_in(limit).min(INITIAL_BOUND));
-    let last_default = last_default(before);
+    let last_default = recorded_default(desired, observation, before);
     // Any other bound is a user's, or older than this rule, and the cluster may depend on it.
     let is_default = |bound: u32| spec.counters_max.is_none() && (bound == default || Some(bound) == last_default);
     let wanted_for = |current: u32| if is_default(current) { default } else { spec.counters_max.unwrap_or(current) };
@@ -90,9 +92,17 @@ pub(super) async fn reconcile(
     }
 }
 
-fn last_default(before: &RateLimitClusterStatus) -> Option<u32> {
+fn recorded_default(
+    desired: &DesiredCluster,
+    observation: &Observation,
+    before: &RateLimitClusterStatus,
+) -> Option<u32> {
     if before.cluster_id.is_none() {
-        return Some(INITIAL_BOUND);
+        // A resource without a status may still get old data, whose counters must keep their room.
+        let has_old_data = desired.spec.restore.is_some()
+            || desired.restore_request.is_some()
+            || observation.claims.iter().any(|claim| claim.annotations().contains_key(CLUSTER_ID_ANNOTATION));
+        return (!has_old_data).then_some(INITIAL_BOUND);
     }
     u32::try_from(before.capacity.as_ref()?.default_counters_max?).ok()
 }

@@ -272,6 +272,15 @@ async fn bound_from_an_older_operator_or_from_a_user_is_kept_and_reported() {
 }
 
 #[tokio::test]
+async fn only_a_cluster_without_old_data_begins_with_a_default_bound() {
+    let scene = Scene::started().await;
+    assert_eq!(scene.status()["capacity"]["defaultCountersMax"], 4_000_000);
+    scene.kubernetes.change(&claim(0), &json!({"metadata": {"annotations": {"quorate.dev/cluster-id": "c1"}}}));
+    scene.reconcile().await.unwrap();
+    assert_eq!(scene.status()["capacity"]["defaultCountersMax"], Value::Null);
+}
+
+#[tokio::test]
 async fn few_counters_fit_into_a_small_pod() {
     let scene = Scene::with_volumes().await;
     scene.has_bound(1000);
