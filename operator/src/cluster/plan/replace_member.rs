@@ -153,8 +153,15 @@ impl ClusterPlanner<'_> {
         let deleted = (0..self.pods()).find(|other| self.is_claim_deleted(*other) && !self.is_claim_deleted(ordinal));
         // A repair is urgent. A healthy member is given up only while nothing else is wrong.
         if !self.is_healthy(ordinal) {
-            // A member that only restarts may have the last copy that outlives its pod.
             let is_requested = self.is_requested(ordinal);
+            // A new class is no repair, and the other pod may be waiting for a volume of that class in vain.
+            let is_intact = !self.has_blank_claim(ordinal)
+                && !self.is_claim_deleted(ordinal)
+                && self.members_of_pod(ordinal).any(|member| !member.leaving);
+            if let Some(other) = unhealthy.filter(|_| is_intact && !is_requested) {
+                return Some(self.wait_for_pod(plan, other));
+            }
+            // A member that only restarts may have the last copy that outlives its pod.
             let has_copy = self.members_of_pod(ordinal).any(|it| !it.leaving && (it.reachable || !is_requested));
             return deleted.filter(|_| has_copy).map(|other| self.wait_for_lasting_claim(other));
         }

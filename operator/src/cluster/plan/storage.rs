@@ -21,9 +21,12 @@ impl ClusterPlanner<'_> {
         // No pod is added now, because it would get the old class.
         let plan = Plan::new(operation, replicas, reason).with_step(Step::OrphanStatefulSet);
         let is_due = if self.is_template_metadata_outdated() {
-            // Orphaning updates the pods, which an admission policy may refuse until they have the new labels. It may
-            // also refuse new claims, though, and then no rollout gets that far.
-            self.rollout_order().is_empty() || (0..replicas).any(|pod| !self.state.claims.contains_key(&pod))
+            // Orphaning updates the pods, which an admission policy may refuse until they have the new labels. But no
+            // rollout gets that far while a pod needs a claim that the old template cannot provide.
+            let needs_class =
+                |pod| self.is_template_class_outdated() && (self.has_blank_claim(pod) || self.is_due(pod));
+            self.rollout_order().is_empty()
+                || (0..replicas).any(|pod| !self.state.claims.contains_key(&pod) || needs_class(pod))
         } else {
             self.is_template_class_outdated()
         };

@@ -88,3 +88,25 @@ fn new_stateful_set_keeps_all_pods_and_the_operation() {
     let next = plan(&three(), NEW, &state);
     assert_eq!((next.pods, next.operation), (Some(4), state.operation));
 }
+
+#[test]
+fn member_that_restarts_keeps_its_volume_while_another_pod_has_none() {
+    let five = desired(&json!({"replicas": 5, "storage": {"storageClassName": "fast"}}));
+    let mut state = ClusterState { claim_template: Some(template(Some("fast"))), ..running(5, NEW) };
+    state.observed = Some(Observed::default());
+    state.claims.insert(4, ClaimState { is_blank: true, class: Some("fast".to_owned()), ..claim(4, None) });
+    stop(&mut state, 4);
+    state.membership = running(4, NEW).membership;
+    stop(&mut state, 3);
+    assert_eq!(plan(&five, NEW, &state).step, None);
+}
+
+#[test]
+fn corrected_class_does_not_wait_for_the_rollout_of_new_labels() {
+    let both = desired(&json!({"storage": {"storageClassName": "fast"}, "inheritedMetadata": {"labels": {"a": "b"}}}));
+    let mut state = on_slow_volumes();
+    assert_eq!(plan(&both, OLD, &state).step, Some(evict(2)));
+    stop(&mut state, 2);
+    state.claims.insert(2, ClaimState { is_blank: true, ..claim(2, None) });
+    assert_eq!(plan(&both, OLD, &state).step, Some(Step::OrphanStatefulSet));
+}
