@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::StateMachine;
 use super::long_work::{LongWork, run};
 use super::parts::STRETCH;
+use super::sweep::SWEEP_BATCH;
 use crate::accounts::refresh_terms;
 use crate::base::codec::{CodecError, behind_version, decode_with, take};
 use crate::base::time::ClusterTime;
@@ -32,9 +33,19 @@ impl StateMachine {
     /// Time first advances to the batch's stamp, if that is later. The cost is linear in the batch's commands, except
     /// for a change of policies, which iterates over all policies of the domains that it changes.
     pub fn apply(&mut self, batch: &Batch) -> Vec<PartOutcome> {
+        self.apply_and_sweep(batch, SWEEP_BATCH)
+    }
+
+    /// Like [`apply`](Self::apply), but looks for expired counters only as it creates new ones, which makes batches of one request
+    /// much faster. Replicas must not use it, because their bytes would differ from those of the others.
+    pub fn apply_unreplicated(&mut self, batch: &Batch) -> Vec<PartOutcome> {
+        self.apply_and_sweep(batch, 0)
+    }
+
+    fn apply_and_sweep(&mut self, batch: &Batch, sweep_steps: u64) -> Vec<PartOutcome> {
         let mut open = self.open_batch(batch.stamp);
         open.outcomes = batch.parts.iter().map(|part| self.apply_part(part, &mut open.touched)).collect();
-        self.close_batch(&open);
+        self.close_batch(&open, sweep_steps);
         open.outcomes
     }
 
@@ -47,7 +58,7 @@ impl StateMachine {
     pub fn apply_encoded(&mut self, batch: &[u8], long_work: LongWork) -> Result<Vec<PartOutcome>, CodecError> {
         let read = decode_with(behind_version(batch, "batch")?, "batch", |bytes| self.apply_parts(bytes, long_work));
         let open = read.inspect_err(|_| drop(self.release_counters()))?;
-        run(long_work, !open.touched.is_empty(), || self.close_batch(&open));
+        run(long_work, !open.touched.is_empty(), || self.close_batch(&open, SWEEP_BATCH));
         Ok(open.outcomes)
     }
 
@@ -105,7 +116,7 @@ impl StateMachine {
         }
     }
 
-    fn close_batch(&mut self, batch: &OpenBatch) {
+    fn close_batch(&mut self, batch: &OpenBatch, sweep_steps: u64) {
         self.update_rules(&batch.touched);
         // Once for each batch, because it visits all policies.
         if self.state.keyspaces.version() != batch.keyspaces_before {
@@ -120,7 +131,8 @@ impl StateMachine {
         if self.state.statements.survey.is_running() {
             super::survey::advance(&mut self.state);
         }
-        self.sweep(batch.outcomes.is_empty(), self.state.counters.len().saturating_sub(batch.counters_before));
+        let created = self.state.counters.len().saturating_sub(batch.counters_before);
+        self.sweep(batch.outcomes.is_empty(), created, sweep_steps);
     }
 }
 

@@ -18,7 +18,7 @@ use crate::tables::policy_table::PolicyRow;
 use crate::tables::{blocks, variants};
 
 /// Each batch checks this many counters for expiry, whatever it contains.
-const SWEEP_BATCH: u64 = 256;
+pub(super) const SWEEP_BATCH: u64 = 256;
 /// It checks this many more for each counter that it creates. So there are at most about an eighth as many expired
 /// counters as live ones.
 const SWEEP_CREATED: u64 = 8;
@@ -33,8 +33,8 @@ const OLD_ADJUSTMENT_TURNS: u64 = 16;
 
 impl StateMachine {
     /// Drops expired counters, staged sets and ids of reports. `tick` is whether the batch was empty, and `created` the number of
-    /// counters that it created.
-    pub(super) fn sweep(&mut self, tick: bool, created: u64) {
+    /// counters that it created. Nodes pass [`SWEEP_BATCH`] as `batch_steps`.
+    pub(super) fn sweep(&mut self, tick: bool, created: u64, batch_steps: u64) {
         if tick && self.state.level.has_statements() {
             self.drop_empty_books();
         }
@@ -47,7 +47,7 @@ impl StateMachine {
         }
         let fast_steps = state.fast_sweep_steps.min(SWEEP_FAST);
         state.fast_sweep_steps -= fast_steps;
-        let steps = if tick { SWEEP_TICK } else { SWEEP_BATCH } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
+        let steps = if tick { SWEEP_TICK } else { batch_steps } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
         let ReplicatedState { now, level, date, table, overrides, counters, keyspaces, register, reservations, .. } =
             state;
         let (today, peaks, open) =

@@ -195,7 +195,7 @@ impl Evaluator {
         self.sequence += 1;
         let commands = Arc::clone(&self.commands);
         let part = Part::Commands { session: self.session, sequence: self.sequence, commands };
-        self.machine.apply(&Batch { stamp: self.now(), parts: vec![part] }).pop()
+        self.machine.apply_unreplicated(&Batch { stamp: self.now(), parts: vec![part] }).pop()
     }
 }
 
