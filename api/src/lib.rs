@@ -54,6 +54,6 @@ pub use spec::{
     BindingDocument, OverrideDocument, PolicyDocument, PolicyMetadata, QuotaBindingSpec, QuotaOverrideSpec,
     QuotaPolicySpec,
 };
-pub use tree::{DOCUMENTS_MAX, SET_BYTES_MAX, TEXT_BYTES_MAX};
+pub use tree::{DOCUMENTS_MAX, SET_BYTES_MAX, TEXT_BYTES_MAX, check_yaml};
 pub use unreachable::{PolicyIndex, unreachable_limits};
 pub use warnings::{long_limit, override_warnings, warnings};

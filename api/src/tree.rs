@@ -70,6 +70,14 @@ pub(crate) fn documents(
     Ok(())
 }
 
+/// Checks that parsing a YAML text takes bounded time and memory, also with its aliases expanded.
+///
+/// # Errors
+/// The first error of syntax or size.
+pub fn check_yaml(bytes: &[u8]) -> Result<(), FieldError> {
+    documents(bytes, false, |_, _| ()).map_err(|(_, error)| error)
+}
+
 /// The tree of a YAML text with one document. Empty documents are ignored.
 pub(crate) fn yaml_value(body: &[u8]) -> Result<Value, FieldError> {
     let (mut found, mut count) = (Value::Null, 0);

@@ -75,6 +75,7 @@ fn failed_step_is_explained_and_the_next_test_starts_empty() {
         (r#"{user: "\e[2J"}, expect: {deniedBy: p}"#, ["no request was denied", r"user=\u{1b}[2J"]),
         ("{user: a}, expect: {unmatched: true}", ["but a policy matches", "default/p"]),
         ("{usr: a}, expect: {admitted: 1}", ["No policy matches", "DOES NOT APPLY"]),
+        ("{user: a}, costs: {token: 5}", ["No policy has the unit", "default/p"]),
         ("{client_id: a}", ["No policy matches", "DOES NOT APPLY"]),
     ] {
         let printed = test(&two_a_minute(), suite(&format!("{{request: {{user: a}}}}, {{request: {step}}}")) + second);
@@ -102,16 +103,25 @@ fn invalid_test_file_is_refused_with_its_place() {
         (with("").replace("p.yaml", ""), "policies: no policy"),
         (with("") + "---\n" + &with(""), "more than one document"),
         (suite("{request: {user:a}}"), "\"user:a\" has no value"),
-        (suite("{request: {user: a, user: b}}"), "given twice"),
+        (suite("{request: {user: a, user: b}}"), "is a duplicate"),
         (suite(""), "first: steps: is empty"),
         ("policies: [p.yaml]\ntests: []".to_owned(), "tests: is empty"),
         (String::new(), "missing field"),
-        ("[".repeat(20_001), "opening brackets"),
+        ("[".repeat(20_001), "brackets"),
+        (with("expect: {admitted: true}"), "expected a number of requests"),
+        (suite(&format!("&s {{request: {{user: {}}}}}{}", "a".repeat(40_000), ", *s".repeat(5000))), "aliases expand"),
     ] {
         let printed = test(&two_a_minute(), &text);
         assert_eq!((printed.code, printed.out.as_str()), (2, ""), "{text}");
         assert_contains(&printed.err, &["t.yaml: ", message]);
     }
+}
+
+#[test]
+fn step_says_that_it_takes_no_slots() {
+    let policies = policy("p", "limits: [{algorithm: Concurrency, limit: 1}]");
+    let printed = test(&policies, suite("{request: {client_id: a}, times: 2, expect: {admitted: 2}}"));
+    assert_contains(&printed.err, &["step 1: its requests take no slots"]);
 }
 
 #[test]
@@ -149,10 +159,11 @@ fn override_that_does_not_fit_a_leased_policy_has_no_effect() {
 }
 
 #[test]
-fn refund_is_applied_and_unknown_unit_is_reported() {
-    let steps = "{request: {user: a}, hits: 2, costs: {tokns: 1}}, {request: {user: a}, hits: -1}, \
+fn refund_is_applied_and_unit_of_another_policy_is_reported() {
+    let steps = "{request: {user: a}, hits: 2, costs: {tokens: 1}}, {request: {user: a}, hits: -1}, \
                  {request: {user: a}, times: 2, expect: {admitted: 1}}";
-    let printed = test(&two_a_minute(), suite(steps));
+    let other = policy("q", "countBy: [team], limits: [{limit: 9, window: 1m, unit: tokens}]");
+    let printed = test(&(two_a_minute() + &other), suite(steps));
     assert_passes(&printed);
-    assert_contains(&printed.err, &["step 1: no matching limit has the unit \"tokns\""]);
+    assert_contains(&printed.err, &["step 1: no matching limit has the unit \"tokens\""]);
 }

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use quorate_api::http::policy_ref;
-use quorate_limits::Decision;
+use quorate_limits::{Algorithm, Decision};
 use quorate_node_replica::admission::Verdict;
 use quorate_node_server::http::{denied_by, explain_verdict};
 
@@ -67,7 +67,7 @@ fn first_failure(suite: &Suite, test: &Test) -> Result<Option<String>, Evaluator
     for (number, step) in (1..).zip(&test.steps) {
         let place = escaped(&format!("{}: {}: step {number}", suite.file, test.name));
         let result = run_step(&mut evaluator, step)?;
-        if let Some(difference) = result.difference(step) {
+        if let Some(difference) = result.difference(step).or_else(|| unknown_unit(suite, step, &result.last)) {
             let explanation = describe(&explain_verdict(&step.request, &result.last));
             let body = format!("{}\nIts last request, at {}:\n{explanation}", escaped(&difference), step.date);
             let indented: Vec<_> = body.lines().map(|line| format!("  {line}").trim_end().to_owned()).collect();
@@ -76,8 +76,26 @@ fn first_failure(suite: &Suite, test: &Test) -> Result<Option<String>, Evaluator
         for unit in result.last.unused_costs(&step.request) {
             warn(&[format!("{place}: no matching limit has the unit {unit:?}; check its spelling")]);
         }
+        if counts_slots(&evaluator, step) {
+            warn(&[format!("{place}: its requests take no slots, so it does not test the Concurrency limit")]);
+        }
     }
     Ok(None)
+}
+
+/// A unit that was misspelt or renamed lifts its limit.
+fn unknown_unit(suite: &Suite, step: &Step, verdict: &Verdict) -> Option<String> {
+    let limits = || suite.policies.policies.iter().flat_map(|policy| &policy.limits);
+    let mut unused = verdict.unused_costs(&step.request).into_iter();
+    let unit = unused.find(|unit| limits().all(|limit| limit.unit.as_deref() != Some(unit)))?;
+    Some(format!("No policy has the unit {unit:?}. Check its spelling."))
+}
+
+fn counts_slots(evaluator: &Evaluator, step: &Step) -> bool {
+    let rules = evaluator.rules();
+    let matched = rules.match_request(&step.request);
+    let policies = matched.charges.iter().filter_map(|charge| rules.policy(charge.policy));
+    policies.flat_map(|policy| &policy.limits).any(|limit| limit.algorithm == Algorithm::Concurrency)
 }
 
 struct StepResult {

@@ -6,12 +6,9 @@ use std::path::{Path, PathBuf};
 
 use quorate_api::http::{CostsBody, ENTRIES_MAX, Entry};
 use quorate_api::text::{NotText, decode, read_bounded};
-use quorate_api::{Duration, TEXT_BYTES_MAX};
+use quorate_api::{Duration, FieldError, TEXT_BYTES_MAX, check_yaml};
 use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-
-/// The YAML parser checks all open brackets again for each token. A step usually has three.
-const BRACKETS_MAX: usize = 20_000;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SyntaxError {
@@ -21,9 +18,9 @@ pub(super) enum SyntaxError {
     Directory,
     #[error(transparent)]
     NotText(#[from] NotText),
-    #[error("has more than {BRACKETS_MAX} opening brackets; split it")]
-    TooManyBrackets,
-    #[error("is not a valid test file: {0}")]
+    #[error(transparent)]
+    NotYaml(#[from] FieldError),
+    #[error("is not a valid test file: {}", .0.to_string().replace("expected usize", "expected a number of requests"))]
     Yaml(#[from] serde_yaml::Error),
 }
 
@@ -40,11 +37,8 @@ impl SuiteSpec {
             return Err(SyntaxError::Directory);
         }
         let bytes = read_bounded(File::open(path)?, TEXT_BYTES_MAX)?;
-        let text = decode(&bytes)?;
-        if text.matches(['[', '{']).count() > BRACKETS_MAX {
-            return Err(SyntaxError::TooManyBrackets);
-        }
-        Ok(serde_yaml::from_str(&text)?)
+        check_yaml(&bytes)?;
+        Ok(serde_yaml::from_str(&decode(&bytes)?)?)
     }
 }
 
@@ -107,9 +101,6 @@ impl<'de> Visitor<'de> for EntriesVisitor {
             let Some(value) = value else {
                 return Err(A::Error::custom(format!("{key:?} has no value; write one after a colon and a space")));
             };
-            if entries.iter().any(|earlier| earlier.key == key) {
-                return Err(A::Error::custom(format!("{key:?} is given twice; remove one")));
-            }
             if entries.len() == ENTRIES_MAX {
                 return Err(A::Error::custom(format!("has too many keys; give at most {ENTRIES_MAX}")));
             }
