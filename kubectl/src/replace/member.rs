@@ -45,16 +45,21 @@ impl MemberSnapshot<'_> {
                  data; see: kubectl quorate check"
             ));
         }
-        let voters: Vec<_> = self.members().filter(|member| member["role"] == "Voter").collect();
-        let others = self.members().filter(|member| member["pod"] != pod && member["reachable"] == true).count();
+        // An older operator would stop managing the pods because of the unknown field.
+        if self.cluster["status"]["observed"].is_null() {
+            return Err(format!(
+                "the operator of {cluster} cannot replace members; upgrade it and its CRDs to 0.6 or later"
+            ));
+        }
+        let voters = ["current", "desired"].map(|count| self.cluster["status"]["voters"][count].as_u64().unwrap_or(0));
+        let others = self.members().filter(|member| member["pod"] != pod && member["reachable"] == true).count() as u64;
         // A cluster of one grows first.
-        if voters.len() > 1 && others <= voters.len() / 2 {
-            let down = voters.iter().filter(|voter| voter["pod"] != pod && voter["reachable"] != true);
-            let down: Vec<_> = down.filter_map(|voter| voter["pod"].as_str()).collect();
+        if self.cluster["spec"]["replicas"] != 1 && voters.into_iter().any(|voters| others <= voters / 2) {
+            let down = self.members().find(|member| member["pod"] != pod && member["reachable"] != true);
+            let down = down.and_then(|member| member["pod"].as_str()).unwrap_or("the pod that is not a member yet");
             return Err(format!(
                 "{pod} cannot be replaced, because the other members of {cluster} have no quorum without it; first repair or \
-                 replace {}",
-                down.join(" and ")
+                 replace {down}"
             ));
         }
         Ok(uid)
@@ -102,7 +107,10 @@ mod tests {
         let claim = |at| json!({"metadata": {"name": format!("data-edge-{at}"), "uid": format!("c{at}")}});
         let members: Vec<_> = (0..voters.len()).map(member).collect();
         let conditions = json!([{"type": "QuorumHealthy", "status": "True"}]);
-        let status = json!({"replicas": voters.len(), "members": members, "conditions": conditions});
+        let status = json!({
+            "replicas": voters.len(), "voters": {"desired": (voters.len() - 1) | 1}, "members": members,
+            "conditions": conditions, "observed": {},
+        });
         let cluster = json!({"metadata": {"name": "edge"}, "spec": {"replicas": voters.len()}, "status": status});
         MemberSnapshot { pod, cluster, claims: (0..voters.len()).map(claim).collect() }
     }
@@ -116,7 +124,11 @@ mod tests {
             snapshot.cluster["status"]["conditions"][0] = condition;
             snapshot
         };
+        let mut older = snapshot("edge-0", &[true; 3]);
+        older.cluster["status"]["observed"].take();
         for (snapshot, expected) in [
+            (older, "upgrade it and its CRDs"),
+            (snapshot("edge-0", &[true, false]), "first repair or replace edge-1"),
             (snapshot("edge-0", &[true, false, true]), "no quorum without it; first repair or replace edge-1"),
             (snapshot("edge-3", &[true; 3]), "has no pod edge-3"),
             (with(json!({"type": "QuorumHealthy", "status": "False"})), "the only copy"),

@@ -90,10 +90,7 @@ fn set_request(
         json!({"op": "test", "path": "/metadata/generation", "value": seen.cluster["metadata"]["generation"]});
     let patch = Value::from([unchanged, change]).to_string();
     let cluster = &args.cluster;
-    match kubectl.json(&["patch", "ratelimitcluster", cluster, FIELD_MANAGER, "--type=json", "--patch", &patch]) {
-        Ok(stored) if uid.is_some() && stored.pointer(field).is_none() => {
-            Err("the CRD has no spec.replaceMembers; upgrade the operator and its CRDs to 0.6 or later".to_owned())
-        }
+    match kubectl.text(&["patch", "ratelimitcluster", cluster, FIELD_MANAGER, "--type=json", "--patch", &patch]) {
         Ok(_) => Ok(()),
         // The API server does not say that it was the test that failed.
         Err(error) if error.contains("rejected our request") => {
