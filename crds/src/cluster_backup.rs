@@ -193,7 +193,7 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time")]
     pub completion_time: Option<Time>,
-    /// The backup that `spec.restore` has used. It needs version 0.6.
+    /// The backup that `spec.restore` has used. Needs version 0.6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub file: Option<String>,
