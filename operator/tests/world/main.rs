@@ -13,6 +13,7 @@ mod every_fault;
 mod every_order;
 mod model;
 mod search;
+mod state_map;
 
 fn is_nightly() -> bool {
     std::env::var_os("NIGHTLY").is_some_and(|value| value == "1")

@@ -1,10 +1,10 @@
 //! Visits every reachable state, and reports the shortest path to each kind of violation.
 
-use std::collections::{BTreeMap, HashMap};
-use std::hash::{BuildHasherDefault, Hasher};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::model::{Change, Event, Fault, Model, Violation};
+use crate::state_map::StateMap;
 
 struct Visit {
     model: Rc<Model>,
@@ -17,7 +17,7 @@ struct Visit {
 #[derive(Default)]
 struct Search {
     visits: Vec<Visit>,
-    indexes: HashMap<Rc<Model>, usize, BuildHasherDefault<CheapHasher>>,
+    indexes: StateMap<Rc<Model>, usize>,
 }
 
 /// Returns the number of states, and panics if a property does not hold. The `changes` happen in their order, at any time.
@@ -77,33 +77,5 @@ impl Search {
         events.dedup();
         events.reverse();
         format!("after {}\n{}", events.join(", "), self.visits[last].model.summary())
-    }
-}
-
-/// A state has many small fields, for which the default hasher is slow in a build without optimization.
-#[derive(Default)]
-struct CheapHasher(u64);
-
-impl Hasher for CheapHasher {
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.write_u8(*byte);
-        }
-    }
-
-    fn write_u8(&mut self, value: u8) {
-        self.write_u64(u64::from(value));
-    }
-
-    fn write_usize(&mut self, value: usize) {
-        self.write_u64(value as u64);
-    }
-
-    fn write_u64(&mut self, value: u64) {
-        self.0 = (self.0 ^ (self.0 >> 29) ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    }
-
-    fn finish(&self) -> u64 {
-        self.0
     }
 }

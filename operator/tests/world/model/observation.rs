@@ -1,5 +1,6 @@
 //! What the operator sees of the model, and what the product's code makes of it.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use quorate_crds::ConditionType;
@@ -14,8 +15,10 @@ use quorate_operator::cluster::validate::DesiredCluster;
 
 use super::kubernetes::Unschedulable;
 use super::spec::Image;
-use super::{Claim, Class, Content, Machine, Member, Model, PODS_MAX, Pod, Record, ordinal_of, pod_name};
+use super::{Claim, Class, Content, Machine, Member, Model, Order, PODS_MAX, Pod, Record, Setup, ordinal_of, pod_name};
+use crate::state_map::StateMap;
 
+const CACHED_VIEWS_MAX: usize = 16_000;
 const CLUSTER: &str = "c1";
 const RESTARTED_AT: &str = "noon";
 pub const PULL_FAILURE: &str = "ImagePullBackOff";
@@ -48,7 +51,39 @@ impl Machine {
 }
 
 impl Model {
-    pub(super) fn view(&self) -> View {
+    /// The product's code takes most of the time, and many states differ only in what the operator cannot see.
+    pub(super) fn view(&self) -> Rc<View> {
+        thread_local!(static VIEWS: RefCell<StateMap<Model, Rc<View>>> = RefCell::default());
+        VIEWS.with_borrow_mut(|views| {
+            if views.len() >= CACHED_VIEWS_MAX {
+                views.clear();
+            }
+            views.entry(self.without_history()).or_insert_with_key(|model| model.observe().into()).clone()
+        })
+    }
+
+    fn without_history(&self) -> Self {
+        let mut model = Self {
+            setup: Setup { order: Order::Any, ..self.setup },
+            changes_made: 0,
+            faults_left: 0,
+            has_failed: false,
+            accepts_restarts: false,
+            drains_left: 0,
+            first_replicas: 0,
+            is_growing: false,
+            budget: None,
+            has_recent_replacement: false,
+            ..self.clone()
+        };
+        for member in &mut model.members {
+            member.is_given_up = false;
+            member.is_stopped_by_operator = false;
+        }
+        model
+    }
+
+    fn observe(&self) -> View {
         let desired = self.spec.desired();
         let state = self.state(&desired);
         let plan = plan(&desired, &self.spec.template.name(), &state);

@@ -131,7 +131,8 @@ impl Model {
         let has_copy = |model: &Self| model.members.iter().any(|member| model.copy_of(member).is_some());
         require(has_copy(after) || !has_copy(self), "the operator destroys the last copy")?;
         require(
-            after.has_lasting_copy(self.spec.replicas) || !self.has_lasting_copy(self.spec.replicas),
+            after.has_lasting_copy(self.spec.replicas, &after.spec.replacements)
+                || !self.has_lasting_copy(self.spec.replicas, &after.spec.replacements),
             "the operator gives up the last lasting copy",
         )?;
         require(self.keeps_majority(after), "the operator removes a pod that the majority needs")
@@ -139,7 +140,7 @@ impl Model {
 
     /// Whether a copy would outlive the pods: that of a member that stays, or of one that was scaled away. A node that
     /// runs when it is removed gives up its data.
-    fn has_lasting_copy(&self, replicas: usize) -> bool {
+    fn has_lasting_copy(&self, replicas: usize, requested: &[u64]) -> bool {
         (0..PODS_MAX).any(|ordinal| {
             let Some(claim) = self.claims[ordinal] else { return false };
             let stays = self.member(claim.node).is_some_and(|member| !member.leaving);
@@ -147,7 +148,7 @@ impl Model {
             let is_intact =
                 claim.content == Content::Data && !claim.terminating && self.outage(claim.machine).is_none();
             // The copy of a member that is down is outdated, and its replacement is the way to a current one.
-            let is_written_off = self.running(ordinal).is_none() && self.spec.replacements.contains(&claim.uid);
+            let is_written_off = self.running(ordinal).is_none() && requested.contains(&claim.uid);
             is_intact && (stays || is_scaled_away) && !is_written_off
         })
     }

@@ -11,7 +11,7 @@ fn flag(is_set: bool, text: &str) -> &str {
 impl Model {
     /// The step that the operator plans here, if any.
     pub fn planned_step(&self) -> Option<String> {
-        self.view().plan.step.map(|step| step.to_string())
+        self.view().plan.step.as_ref().map(ToString::to_string)
     }
 
     pub fn summary(&self) -> String {
