@@ -5,14 +5,13 @@
 //! ```
 
 use std::borrow::Cow;
-use std::net::{IpAddr, SocketAddr};
 
 use memchr::{memchr, memchr_iter, memrchr};
 
 use crate::error::Flaw;
 use crate::keys::Attribute;
 use crate::request_line::RequestLine;
-use crate::time;
+use crate::{address, time};
 
 const TIME_BYTES_MAX: usize = 40;
 /// The numbers of fields after the request.
@@ -108,21 +107,17 @@ impl<'a> Client<'a> {
         let usual = readings.clone().next()?;
         let mut without_ident = readings.filter(|client| client.ident == b"-");
         let by_ip = usual.with_ip().or_else(|| without_ident.clone().find_map(Self::with_ip));
-        by_ip.or_else(|| without_ident.next()).or_else(|| is_domain_name(usual.address).then_some(usual))
+        by_ip.or_else(|| {
+            let named = without_ident.next().or_else(|| is_domain_name(usual.address).then_some(usual))?;
+            // Some formats put the server's name after the client's address.
+            let before_user = text.trim_ascii_end().strip_suffix(named.user)?;
+            Some(Self { address: address::last_without_port(before_user).unwrap_or(named.address), ..named })
+        })
     }
 
-    /// If the address is an IP address, perhaps after the `FILE:` that grep adds.
     fn with_ip(self) -> Option<Self> {
-        if is_ip(self.address) {
-            return Some(self);
-        }
-        let address = &self.address[memchr(b':', self.address)? + 1..];
-        is_ip(address).then_some(Self { address, ..self })
+        address::in_word(self.address).map(|address| Self { address, ..self })
     }
-}
-
-fn is_ip(word: &[u8]) -> bool {
-    str::from_utf8(word).is_ok_and(|word| word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok())
 }
 
 fn is_domain_name(word: &[u8]) -> bool {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::error::Error;
-use crate::request_line;
+use crate::{address, request_line};
 
 pub const TIME: &str = "time";
 const POINTER_BYTES_MAX: usize = 256;
@@ -48,7 +48,7 @@ pub struct Normalizers {
 impl Normalizers {
     pub(crate) fn apply(self, attribute: Option<Attribute>, value: &[u8]) -> Cow<'_, [u8]> {
         match attribute {
-            Some(Attribute::Address) => (self.address)(value),
+            Some(Attribute::Address) => (self.address)(address::last_of_list(value)),
             Some(Attribute::Host) => (self.host)(value).into(),
             Some(Attribute::Path) => request_line::path(value).into(),
             _ => value.into(),

@@ -3,6 +3,7 @@
 //! A value is what a gateway would have sent to a node: it has none of the log's escapes, and may be long or binary. This crate
 //! knows nothing about policies.
 
+mod address;
 mod common_format;
 mod error;
 mod input;
