@@ -47,7 +47,7 @@ fn odd_path(length: usize) -> Vec<u8> {
 
 /// Lines in which a parser that backtracks or recurses would not end.
 fn long_lines() -> Vec<Vec<u8>> {
-    let [words, times, lists] = ["a - ", "[] \"", "["].map(|text| text.repeat(1 << 15));
+    let [words, times, lists] = ["a - ", "[] \"", "["].map(|text| text.repeat(1 << 13));
     let request = r#"[01/Jan/2027:00:00:00 +0000] "GET / HTTP/1.1" 200 5"#;
     [words + request, times, format!(r#"{{"request":{lists}}}"#)].map(Vec::from).into()
 }

@@ -202,8 +202,9 @@ fn escape_codes_stay_text() {
 
 #[test]
 fn long_and_binary_values_have_counters_of_their_own() {
-    let long = "x".repeat(1000);
-    let agents = [format!("{long}a{long}"), format!("{long}b{long}"), r"\xFE".to_owned(), r"\xFF".to_owned()];
+    let padding = "x".repeat(1000);
+    let agents =
+        [format!("{padding}a{padding}"), format!("{padding}b{padding}"), r"\xFE".to_owned(), r"\xFF".to_owned()];
     let log = lines(|visit| visit.combined().replace(r"\xC3\xA9", &agents[visit.second % 4])).concat();
     let report = Replay::of(&["user_agent"], &[log.as_bytes()], "--log 0.log -o json").json();
     assert_eq!([&report["admitted"], &report["limits"][0]["clients"]], [40, 4]);

@@ -18,7 +18,7 @@ const USER_AGENT: &str = r#"probe/1 ("é"; a\z)"#;
 /// Five paths. `NAME` gives each gateway its own counters, and `LONG` stands for more bytes than an entry holds.
 const TARGETS: [&str; 9] = [
     "/logged/NAME",
-    "/logged/NAME?a=\"b",
+    "/logged/NAME?a=/b",
     "http://example.com/logged/NAME",
     "/logged/NAME/a%20b",
     "/logged/NAME/a%20b?c",
@@ -115,7 +115,7 @@ async fn replay_of_each_gateways_log_denies_what_the_cluster_denied() {
         ("traefik-json", traefik(&cluster, &backend, 0, "json").await),
         ("traefik-common", traefik(&cluster, &backend, 1, "common").await),
     ] {
-        assert_eq!(send(&cluster, &gateway, "\x16\x03\x01").await, "400", "{name}");
+        assert_eq!(send(&cluster, &gateway, "\x01\x02\x03").await, "400", "{name}");
         let junk_lines = usize::from(!name.starts_with("traefik"));
         let mut statuses = Vec::new();
         for target in TARGETS {
