@@ -114,7 +114,8 @@ pub async fn namespace_editors_may_write_policies_but_no_clusters(lab: &Lab) {
     let mut paused = cluster("edge", 1);
     paused["spec"]["paused"] = true.into();
     namespace.apply(&paused).await;
-    let scale = |role| try_kubectl(&format!("--namespace editors --as {role} scale rlc edge --replicas 3"), "");
+    let scale =
+        |role| try_kubectl(&format!("--namespace editors --as {role} scale ratelimitcluster edge --replicas 3"), "");
     assert!(scale("edit").unwrap_err().contains("Forbidden"));
     scale("admin").unwrap();
 }

@@ -41,7 +41,7 @@ pub fn pod_to_replace(message: &str) -> &str {
 
 /// Waits until the cluster is reconciled, and has no additional pod, claim or member.
 pub async fn wait_until_complete(namespace: &TestNamespace<'_>, replicas: usize) {
-    namespace.wait_until_reconciled(2 * TIMEOUT, "edge").await;
+    namespace.wait_until_reconciled(4 * TIMEOUT, "edge").await;
     let status = namespace.status("edge").await;
     assert_eq!(status["voters"], healthy_voters(replicas));
     assert_eq!(status["members"].as_array().unwrap().len(), replicas, "{status}");

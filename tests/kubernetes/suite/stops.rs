@@ -230,6 +230,11 @@ async fn check_each_stop(namespace: &TestNamespace<'_>, folder: &Path) {
         let stopped = lines(folder, "stopped");
         let point = stopped.last().unwrap();
         println!("{}: {point}", namespace.name());
+        if point == "after delete statefulsets edge" {
+            // The writes of the new `StatefulSet` have the same names, and must stop the operator again.
+            let renamed = stopped.join("\n").replace("apply statefulsets", "apply old statefulsets");
+            write(folder.join("stopped"), renamed + "\n").unwrap();
+        }
         if let Some(pod) = point.strip_prefix(BEFORE_DELETION) {
             let members = Client::new(service).cluster_status().await.unwrap().members;
             assert!(!members.is_empty() && members.iter().all(|member| member.name != pod), "{point}: {members:?}");
