@@ -267,8 +267,21 @@ impl Evaluation<'_> {
         if let Some((reason, what)) = self.state.capacity.progress.as_ref().filter(|_| reason == Reason::Steady) {
             return self.finding(Progressing, True, *reason, what);
         }
+        if let Some(what) = self.other_class().filter(|_| reason == Reason::Steady) {
+            return self.finding(Progressing, False, reason, &what);
+        }
         let what = if reason == Reason::UnknownField { self.unsupported() } else { self.waits_for() };
         self.finding(Progressing, status, reason, &what)
+    }
+
+    /// A volume that the operator keeps, because it has not seen the class change.
+    fn other_class(&self) -> Option<String> {
+        let names = &self.desired.names;
+        let class = self.desired.spec.storage.storage_class_name.as_deref()?;
+        let mut claims = self.state.claims.range(..self.desired.replicas);
+        let (&pod, _) = claims.find(|(_, claim)| claim.class.as_deref().unwrap_or_default() != class)?;
+        let command = format!("kubectl quorate replace {} {}", names.cluster(), names.pod(pod));
+        Some(format!("claim {} does not have the class {class}. To change that, run `{command}`", names.claim(pod)))
     }
 
     fn quorum_healthy(&self) -> Finding {

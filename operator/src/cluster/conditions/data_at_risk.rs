@@ -40,19 +40,26 @@ impl Evaluation<'_> {
                  policy of the volumes to Retain, and run `kubectl quorate restore {cluster} -f FILE` with your last backup."
             );
         }
+        // A machine that returns completes the eviction of its pods, and their claims go with them.
+        if let Some(cause) = self.obstacle().filter(|_| self.quorum != Quorum::Met) {
+            problem.remedy =
+                format!("Do not delete pods. First set the reclaim policy of the volumes to Retain. {}", cause.remedy);
+        }
         Some(problem)
     }
 
     /// Whether a member may still run on this claim. The operator itself deletes a claim only after its member has left.
     fn is_in_use(&self, ordinal: usize) -> bool {
-        let Some(pod) = self.state.pods.get(&ordinal).filter(|pod| pod.obstacle.is_none()) else { return false };
+        let Some(pod) = self.state.pods.get(&ordinal) else { return false };
         if self.state.membership.is_some() {
             let name = self.desired.names.pod(ordinal);
-            return self.state.members().any(|member| member.name == name);
+            // The others have the data, and the obstacle is reported.
+            return pod.obstacle.is_none() && self.state.members().any(|member| member.name == name);
         }
         match &pod.node {
             Some(node) => self.state.voters.contains_key(&node.id),
-            None => self.state.voters.is_empty() && self.is_marked(ordinal),
+            None if self.state.voters.is_empty() => self.is_marked(ordinal),
+            None => self.state.voters.values().any(|voter| *voter == ordinal) && self.is_marked(ordinal),
         }
     }
 

@@ -47,7 +47,12 @@ impl Evaluation<'_> {
     fn blocked_operator(&self) -> Option<Problem> {
         use Reason::{ForeignClaims, FounderLost, NotOurs, RestoreFailed, StorageClassMissing};
         let reason = self.plan.reason;
-        if matches!(reason, ForeignClaims | FounderLost | NotOurs | RestoreFailed | StorageClassMissing) {
+        // A mistyped class harms no running member, so it must not hide a failed one.
+        let has_failed_member =
+            || self.quorum != Quorum::Met || self.obstacle().or_else(|| self.missing_redundancy()).is_some();
+        let lacks_only_class =
+            reason == StorageClassMissing && (self.quorum == Quorum::NotBootstrapped || !has_failed_member());
+        if lacks_only_class || matches!(reason, ForeignClaims | FounderLost | NotOurs | RestoreFailed) {
             return Some(self.problem(reason, self.with_obstacle(self.waits_for())));
         }
         Some(self.problem(Reason::Refused, self.with_obstacle(self.api_error()?.to_owned())))

@@ -24,7 +24,8 @@ async fn cluster_at_rest_is_not_written_and_a_change_by_others_is_reverted() {
 async fn two_hundred_clusters_at_rest_need_at_most_seven_requests_a_second() {
     let scene = keys::secured().await;
     for ordinal in 0..3 {
-        scene.kubernetes.change(&pod(ordinal), &json!({"spec": {"containers": [], "nodeName": format!("m{ordinal}")}}));
+        let spec = json!({"containers": [], "nodeName": format!("m{ordinal}")});
+        scene.kubernetes.put(&pod(ordinal), json!({"metadata": {"name": format!("edge-{ordinal}")}, "spec": spec}));
     }
     scene.kubernetes.reads();
     scene.reconcile().await.unwrap();

@@ -155,3 +155,32 @@ fn state_is_unknown_while_only_followers_or_empty_disks_answer() {
     scene.observation.answers[0].1.members.clear();
     scene.leaderless(&[]).assert_degraded(0, &["Unknown Unreachable"]);
 }
+
+#[test]
+fn deleted_claim_on_a_dead_machine_without_a_quorum_is_retained_first() {
+    for silent in [&[1][..], &[0, 1]] {
+        let mut scene = ObservedCluster::running().with_dead_machine().leaderless(silent);
+        scene.observation.claims[2].metadata.deletion_timestamp = Some(at(0));
+        scene.assert_degraded(0, &["True ClaimDeleted", "to Retain. Start the node"]);
+    }
+}
+
+#[test]
+fn missing_class_does_not_hide_a_failed_member() {
+    let mut scene = ObservedCluster::running();
+    scene.desired.spec.storage.storage_class_name = Some("typo".to_owned());
+    scene.observation.is_class_missing = true;
+    scene.assert_degraded(0, &["True StorageClassMissing"]);
+    scene.without_last_node(&json!([])).assert_degraded(0, &["True MemberUnhealthy", "edge-2"]);
+}
+
+#[test]
+fn class_that_differed_at_first_sight_is_named_with_its_remedy() {
+    let mut scene = ObservedCluster::running();
+    scene.desired.spec.storage.storage_class_name = Some("fast".to_owned());
+    for claim in &mut scene.observation.claims[..2] {
+        claim.spec = Some(read(json!({"storageClassName": "fast"})));
+    }
+    let progressing = scene.text_at(Progressing, 0);
+    assert!(progressing.starts_with("False Steady") && progressing.contains(REPLACE), "{progressing}");
+}
