@@ -209,7 +209,7 @@ reasons! {
         "Restore the voters' pods and nodes with their volumes. If the volumes are lost, run \
          `kubectl quorate recover NAME` to continue with the data of a surviving pod, or restore a backup \
          (docs/guides/backup.md).";
-    Unreachable [Ready = Unknown, QuorumHealthy = Unknown, Degraded = Unknown, Upgradeable = Unknown]:
+    Unreachable [Ready = Unknown, Progressing = True, QuorumHealthy = Unknown, Degraded = Unknown, Upgradeable = Unknown]:
         "Too few pods answer the operator to know the state of the cluster. The pods may still serve requests.",
         "Check that the pods run, and the network between the operator and them, including NetworkPolicies. After the \
          operator was reinstalled, wait two minutes for the pods to load its certificate.";
@@ -235,8 +235,9 @@ reasons! {
     PodNotReady [Degraded = True, Upgradeable = False]:
         "A pod has not been ready for 15 s, for example because its disk is full or its data directory has disappeared.",
         "Run `kubectl describe pod POD` and `kubectl logs POD`.";
-    MajorityOnOneNode [Degraded = True]:
-        "A majority of the voters runs on one of several nodes. If that node fails, the cluster loses its quorum.",
+    MajorityOnOneNode [Degraded = True, Degraded = False]:
+        "A majority of the voters runs on one of several nodes. If that node fails, the cluster loses its quorum. \
+         `Degraded` is `False` if the operator may not list nodes and knows only this one.",
         "Make sure that at least three nodes can take a pod with a new volume, then run \
          `kubectl quorate replace NAME POD`.";
     MajorityInOneZone [Degraded = True, Degraded = False]:

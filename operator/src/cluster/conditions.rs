@@ -259,6 +259,9 @@ impl Evaluation<'_> {
             return self.finding(Progressing, True, Reason::Refused, what);
         }
         let reason = self.plan.reason;
+        if reason == Reason::NoLeader && self.quorum == Quorum::Unknown {
+            return self.finding(Progressing, True, Reason::Unreachable, self.why_unreachable());
+        }
         let status = if reason.conditions().contains(&(Progressing, True)) { True } else { False };
         let encrypted = self.encrypted();
         if reason == Reason::Steady && encrypted.reason.conditions().contains(&(Progressing, True)) {
@@ -303,7 +306,8 @@ impl Evaluation<'_> {
         if reason == Reason::UnknownField {
             return self.finding(Upgradeable, False, reason, &self.unsupported());
         }
-        if reason != Reason::Steady && reason.conditions().contains(&(Upgradeable, False)) {
+        // The planner cannot tell a missing leader from one that does not answer.
+        if !matches!(reason, Reason::Steady | Reason::NoLeader) && reason.conditions().contains(&(Upgradeable, False)) {
             return self.finding(Upgradeable, False, reason, &self.waits_for());
         }
         if self.quorum == Quorum::NotBootstrapped {

@@ -80,7 +80,7 @@ impl Evaluation<'_> {
     }
 
     fn healthy(&self) -> Finding {
-        let mut finding = match self.unavoidable_majority() {
+        let mut finding = match self.unavoidable_majority().or_else(|| self.unverified_majority()) {
             Some(problem) => self.report(Degraded, False, &problem),
             None => self.finding(Degraded, False, Reason::AsWanted, &self.healthy_voters_text()),
         };

@@ -20,11 +20,22 @@ impl Evaluation<'_> {
         Some(Problem { remedy: "To survive the loss of any zone, add a third one.".to_owned(), ..problem })
     }
 
+    /// All voters are on one machine, and the operator cannot read whether there is another.
+    pub(super) fn unverified_majority(&self) -> Option<Problem> {
+        let problem = self.majority_on_machine().filter(|_| self.state.machines.is_empty())?;
+        let remedy = "The operator may not list nodes, so check whether the pods could use others.";
+        Some(Problem { remedy: remedy.to_owned(), ..problem })
+    }
+
     fn crowded_machine(&self) -> Option<Problem> {
         let hosts = self.state.pods.values().filter_map(|pod| pod.machine.as_ref());
         let mut known = hosts.chain(self.state.machines.keys());
         let first = known.next()?;
         known.find(|other| *other != first)?;
+        self.majority_on_machine()
+    }
+
+    fn majority_on_machine(&self) -> Option<Problem> {
         self.majority(Reason::MajorityOnOneNode, |machine| Some(format!("on node {machine}")))
     }
 

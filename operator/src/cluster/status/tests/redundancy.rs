@@ -125,7 +125,7 @@ fn deleted_claims_and_a_dead_machine_replace_the_dead_member_first() {
 fn majority_in_one_of_several_machines_or_zones_is_reported() {
     // The zones of the machines a, b, c and d, as far as the operator knows these.
     for (hosts, zones, expected) in [
-        (["a", "a", "a"], "", "False AsWanted"),
+        (["a", "a", "a"], "", "False MajorityOnOneNode"),
         (["a", "a", "a"], "x", "False AsWanted"),
         (["a", "a", "a"], "xx", "True MajorityOnOneNode"),
         (["a", "b", "a"], "", "True MajorityOnOneNode edge: 2 of 3 voters (edge-0, edge-2) are on node a"),
@@ -152,6 +152,7 @@ fn state_is_unknown_while_only_followers_or_empty_disks_answer() {
     scene.observation.answers.pop();
     scene.assert_degraded(0, &["Unknown Unreachable", "has a leader"]);
     assert!(scene.update_at(0).findings.iter().all(|it| !it.message.contains("recover")));
+    assert!(scene.update_at(0).findings.iter().all(|it| it.reason != Reason::NoLeader));
     scene.observation.answers[0].1.members.clear();
     scene.leaderless(&[]).assert_degraded(0, &["Unknown Unreachable"]);
 }
