@@ -99,7 +99,8 @@ fn recorded_default(
 ) -> Option<u32> {
     if before.cluster_id.is_none() {
         // A resource without a status may still get old data, whose counters must keep their room.
-        let has_old_data = desired.spec.restore.is_some()
+        let has_no_backup = before.restore.as_ref().is_some_and(|restore| restore.no_backup.is_some());
+        let has_old_data = (desired.spec.restore.is_some() && !has_no_backup)
             || desired.restore_request.is_some()
             || observation.claims.iter().any(|claim| claim.annotations().contains_key(CLUSTER_ID_ANNOTATION));
         return (!has_old_data).then_some(INITIAL_BOUND);

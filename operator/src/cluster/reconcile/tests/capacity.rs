@@ -288,3 +288,15 @@ async fn few_counters_fit_into_a_small_pod() {
     scene.resize(json!({"paused": true, "version": "0.5.0", "countersMax": 1000})).await;
     assert_eq!(scene.condition("Degraded"), "Degraded=False AsWanted");
 }
+
+#[tokio::test]
+async fn optional_restore_gets_a_default_bound_only_if_there_is_no_backup() {
+    let from = "s3://backups/edge/";
+    for (no_backup, default) in [(Value::Null, Value::Null), (json!(true), json!(4_000_000))] {
+        let scene = Scene::new_cluster().await;
+        let status = json!({"restore": {"from": from, "completed": false, "noBackup": no_backup}});
+        scene.kubernetes.change(CLUSTER, &json!({"status": status}));
+        scene.resize(json!({"version": "0.5.0", "restore": {"from": from, "optional": true}})).await;
+        assert_eq!(scene.status()["capacity"]["defaultCountersMax"], default);
+    }
+}
