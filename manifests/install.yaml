@@ -4511,7 +4511,7 @@ spec:
                     nullable: true
                     type: string
                   file:
-                    description: The backup that `spec.restore` has used. It needs version 0.6.
+                    description: The backup that `spec.restore` has used.
                     maxLength: 512
                     nullable: true
                     type: string
