@@ -16,7 +16,6 @@ use super::operation::InFlight;
 use super::plan::Plan;
 use super::state::{ClusterState, Membership};
 use super::validate::DesiredCluster;
-pub use degraded::may_lack_redundancy;
 
 use ConditionStatus::{False, True, Unknown};
 use ConditionType::{Degraded, Encrypted, Progressing, QuorumHealthy, Ready, Upgradeable};

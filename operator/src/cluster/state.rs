@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::http::{ClusterAnswer, MemberAnswer, Role};
-use quorate_crds::ConditionType;
 use quorate_crds::cluster_backup::RestoreStatus;
 use quorate_crds::cluster_status::{Observed, RateLimitClusterStatus};
+use quorate_crds::{ConditionType, Reason};
 
 use super::bootstrap_record::BootstrapRecord;
 use super::build::{ClusterSize, claim_template, inherited_by_claims};
 use super::capacity::Capacity;
-use super::conditions::may_lack_redundancy;
 use super::encryption::Encryption;
 use super::machines::machine_of;
 pub use super::machines::{Machine, Machines, Obstacle};
@@ -347,6 +346,14 @@ fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
 fn is_caught_up(member: &MemberAnswer, lagged: bool) -> bool {
     let most = if lagged { LAG_MAX / 2 } else { LAG_MAX };
     member.lag.is_some_and(|lag| lag <= most)
+}
+
+/// Whether a member may be missing while `Degraded` is `True` or `Unknown` with this reason. The other reasons have a lower rank than
+/// a missing member.
+pub fn may_lack_redundancy(reason: &str) -> bool {
+    use Reason::{MajorityInOneZone, MajorityOnOneNode, MemoryTooSmall, VolumeNotExpandable, VolumeTooSmall};
+    let lower = [MajorityOnOneNode, MajorityInOneZone, MemoryTooSmall, VolumeNotExpandable, VolumeTooSmall];
+    !lower.map(Reason::as_str).contains(&reason)
 }
 
 #[cfg(test)]

@@ -7,14 +7,6 @@ use quorate_crds::conditions::Finding;
 
 use super::{Evaluation, Problem, Progress, Quorum, message};
 
-/// Whether a member may be missing while `Degraded` is `True` or `Unknown` with this reason. The other reasons have a lower rank than
-/// a missing member.
-pub fn may_lack_redundancy(reason: &str) -> bool {
-    use Reason::{MajorityInOneZone, MajorityOnOneNode, MemoryTooSmall, VolumeNotExpandable, VolumeTooSmall};
-    let lower = [MajorityOnOneNode, MajorityInOneZone, MemoryTooSmall, VolumeNotExpandable, VolumeTooSmall];
-    !lower.map(Reason::as_str).contains(&reason)
-}
-
 impl Evaluation<'_> {
     pub(super) fn degraded(&self) -> Finding {
         // An alert depends on this reason, so nothing may hide it.

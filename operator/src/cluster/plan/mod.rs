@@ -7,6 +7,7 @@
 //! first checks that the cluster keeps its majority without it.
 
 mod bootstrap;
+mod claims;
 mod observed;
 mod outlook;
 mod replace_member;
@@ -20,6 +21,7 @@ mod tidy;
 use std::collections::BTreeSet;
 
 use quorate_crds::Reason;
+use quorate_crds::cluster::RolloutStrategy;
 use quorate_crds::cluster_status::Observed;
 
 use super::operation::InFlight;
@@ -248,6 +250,26 @@ impl<'a> ClusterPlanner<'a> {
     fn delete_stuck_pod(&self) -> Option<Step> {
         let (&pod, stuck) = self.state.pods.iter().find(|(pod, _)| self.is_stuck(**pod))?;
         Some(Step::DeletePod { pod, uid: stuck.uid.clone() })
+    }
+
+    fn is_automatic(&self) -> bool {
+        self.desired.spec.rollout.strategy == RolloutStrategy::Automatic
+    }
+
+    /// The lower, the less the cluster misses this pod.
+    fn rank(&self, ordinal: usize) -> u8 {
+        if !self.is_healthy(ordinal) {
+            0
+        } else if self.voters_of_pod(ordinal).next().is_none() {
+            1
+        } else {
+            2 + u8::from(self.leads(ordinal))
+        }
+    }
+
+    fn leads(&self, ordinal: usize) -> bool {
+        let node = self.state.pods.get(&ordinal).and_then(|pod| pod.node.as_ref());
+        self.state.membership.as_ref().is_some_and(|known| node.is_some_and(|node| node.id == known.leader))
     }
 
     fn unhealthy_pod(&self) -> Option<usize> {

@@ -54,6 +54,15 @@ impl ClusterPlanner<'_> {
             || self.is_automatic() && self.has_outdated_class(ordinal)
     }
 
+    /// Whether this pod needs a claim of the new class, and can get one. A pod that is only added for a replacement
+    /// needs just any volume.
+    pub(super) fn has_outdated_class(&self, ordinal: usize) -> bool {
+        let Some(claim) = self.state.claims.get(&ordinal) else { return false };
+        self.observed.outdated_claims.contains(&claim.uid)
+            && !self.is_template_class_outdated()
+            && (ordinal < self.desired.replicas || claim.is_blank && ordinal < self.desired_pods())
+    }
+
     fn is_requested(&self, ordinal: usize) -> bool {
         self.state.claims.get(&ordinal).is_some_and(|claim| self.desired.replaces(ordinal, &claim.uid))
     }
@@ -77,16 +86,6 @@ impl ClusterPlanner<'_> {
         }
         let can_grow = self.state.membership.is_some() || self.state.replicas > Some(1);
         if replicas == 1 && can_grow && self.is_due(0) { 2 } else { replicas }
-    }
-
-    /// Whether the claim exists only as long as its pod does.
-    pub(super) fn is_claim_deleted(&self, ordinal: usize) -> bool {
-        self.state.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
-    }
-
-    /// Whether the claim has never had a volume, so that nothing is lost with it.
-    pub(super) fn has_blank_claim(&self, ordinal: usize) -> bool {
-        self.state.claims.get(&ordinal).is_some_and(|claim| claim.is_blank && claim.cluster.is_none())
     }
 
     /// Waits until this pod has a volume that lasts.

@@ -4,7 +4,6 @@
 use std::cmp::Reverse;
 
 use quorate_crds::Reason;
-use quorate_crds::cluster::RolloutStrategy;
 
 use super::{ClusterPlanner, InFlight, Plan, Step};
 use crate::cluster::state::PodState;
@@ -27,26 +26,11 @@ impl ClusterPlanner<'_> {
         Some(self.hold_restart(first).unwrap_or_else(|| plan.waiting(Reason::WaitingForPerson, what)))
     }
 
-    pub(super) fn is_automatic(&self) -> bool {
-        self.desired.spec.rollout.strategy == RolloutStrategy::Automatic
-    }
-
     pub(super) fn rollout_order(&self) -> Vec<usize> {
         let outdated = self.state.pods.iter().filter(|(_, pod)| self.is_outdated(pod));
         let mut order: Vec<_> = outdated.map(|(ordinal, _)| *ordinal).collect();
         order.sort_by_cached_key(|ordinal| (self.rank(*ordinal), Reverse(*ordinal)));
         order
-    }
-
-    /// The lower, the less the cluster misses this pod.
-    pub(super) fn rank(&self, ordinal: usize) -> u8 {
-        if !self.is_healthy(ordinal) {
-            0
-        } else if self.voters_of_pod(ordinal).next().is_none() {
-            1
-        } else {
-            2 + u8::from(self.leads(ordinal))
-        }
     }
 
     fn is_outdated(&self, pod: &PodState) -> bool {
@@ -120,11 +104,6 @@ impl ClusterPlanner<'_> {
                 && self.is_unreachable(ordinal, pod)
                 && !self.is_claim_deleted(ordinal)
         })
-    }
-
-    fn leads(&self, ordinal: usize) -> bool {
-        let node = self.state.pods.get(&ordinal).and_then(|pod| pod.node.as_ref());
-        self.state.membership.as_ref().is_some_and(|known| node.is_some_and(|node| node.id == known.leader))
     }
 
     /// Whether its members are unreachable. Without a leader this means that its node does not respond.

@@ -38,20 +38,6 @@ impl ClusterPlanner<'_> {
         self.state.claim_template.as_ref().is_some_and(|template| template.inherited != desired)
     }
 
-    fn is_template_class_outdated(&self) -> bool {
-        let class = &self.desired.spec.storage.storage_class_name;
-        self.state.claim_template.as_ref().is_some_and(|template| template.class != *class)
-    }
-
-    /// Whether this pod needs a claim of the new class, and can get one. A pod that is only added for a replacement
-    /// needs just any volume.
-    pub(super) fn has_outdated_class(&self, ordinal: usize) -> bool {
-        let Some(claim) = self.state.claims.get(&ordinal) else { return false };
-        self.observed.outdated_claims.contains(&claim.uid)
-            && !self.is_template_class_outdated()
-            && (ordinal < self.desired.replicas || claim.is_blank && ordinal < self.desired_pods())
-    }
-
     /// Reports a change of the class that waits for the user.
     pub(super) fn report_held_class(&self) -> Option<Plan> {
         let class = self.desired.spec.storage.storage_class_name.as_ref()?;

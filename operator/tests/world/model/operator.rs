@@ -3,8 +3,8 @@
 use quorate_crds::{ConditionStatus, ConditionType};
 use quorate_operator::cluster::bootstrap_record::BootstrapRecord;
 use quorate_operator::cluster::build::min_available;
-use quorate_operator::cluster::conditions::may_lack_redundancy;
 use quorate_operator::cluster::plan::{Step, observed};
+use quorate_operator::cluster::state::may_lack_redundancy;
 
 use super::observation::View;
 use super::properties::{Violation, require};
