@@ -53,9 +53,10 @@ spec:
 EXPECTED = {"QuorateNoLeader", "QuorateNodeDown", "QuorateRequestsUndecided", "QuorateRequestsOftenUndecided"}
 # These fire later, when enough requests have waited.
 POSSIBLE = {"QuorateDecisionsSlow", "QuorateDecisionsOftenSlow"}
-# It has no series before the first error, and a test cannot rely on one.
+# These have no series until a certain event, and a test cannot rely on one.
 RARE = {
     "quorate_operator_errors_total",
+    "quorate_operator_binding_unverified",
     "quorate_operator_backup_failing",
     "quorate_operator_backup_last_success_timestamp_seconds",
 }
@@ -259,7 +260,9 @@ def test_operator(cleanup, folder, address, command):
     start_prometheus(cleanup, folder, [address])
     expect_panels(lambda: subprocess.run(["bash", "-c", command], check=True, stdout=subprocess.DEVNULL), of_operator=True)
     expected = {"QuorateClusterNotReady", "QuoratePoliciesNotEnforced", "QuorateOverridesNotEnforced", "QuorateBindingsNotEnforced"}
-    until("the operator's alerts fire", lambda: firing() ^ expected)
+    # Other scenarios use the same operator meanwhile.
+    possible = {"QuorateClusterDegraded", "QuorateClusterRestored", "QuorateClaimDeleted"}
+    until("the operator's alerts fire", lambda: (firing() - possible) ^ expected)
 
 
 def main():
