@@ -59,7 +59,7 @@ pub async fn all_manifests_pass_the_server_side_dry_run(lab: &Lab) {
         format!("helm template quorate helm/quorate --skip-tests --namespace {} | {dry_run} -f -", namespace.name()),
         format!(
             "helm template quorate helm/quorate --skip-tests --namespace {0} --set watchNamespaces='{{{0},default}}',replicas=3 \
-             --set networkPolicy.create=true --set-json 'extraArgs=[\"--log=debug\"]' \
+             --set networkPolicy.create=true,commonLabels.team=a --set-json 'extraArgs=[\"--log=debug\"]' \
              --set-json 'extraEnv=[{{\"name\":\"a\",\"value\":\"b\"}}]' \
              --set-json 'extraVolumes=[{{\"name\":\"a\",\"emptyDir\":{{}}}}]' \
              --set-json 'extraVolumeMounts=[{{\"name\":\"a\",\"mountPath\":\"/a\"}}]' \

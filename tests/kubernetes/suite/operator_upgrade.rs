@@ -41,7 +41,8 @@ pub async fn upgrade_and_rollback_restart_no_pod_and_replace_no_volume(lab: &Lab
         assert_eq!(namespace.status("edge").await["capacity"]["countersMax"], 4_000_000, "{when}");
     };
 
-    lab.run_revoking_permissions(HELM_UPGRADE).await;
+    // With this flag, the chart gets no defaults for its new values.
+    lab.run_revoking_permissions(&HELM_UPGRADE.replace("--reset-values", "--reuse-values")).await;
     assert_unchanged("after the upgrade").await;
     println!("{}", namespace.wait_for_reason(TIMEOUT, EDGE, "Degraded", ("True", "MemoryTooSmall")).await);
 
