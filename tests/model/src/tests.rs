@@ -2,9 +2,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quorate_limits::Batch;
 use quorate_limits::feature_level::{LATEST, RESERVATIONS};
+use quorate_limits::{Batch, Date};
 
+use crate::generator::Generator;
 use crate::{Event, History, Violation};
 
 /// Long enough for several changes of each policy. Reservations stay in the model's lists, so longer ones are slower.
@@ -89,9 +90,32 @@ fn random_histories_with_changing_plans_have_the_right_limits_and_events() {
 #[test]
 fn random_histories_block_the_right_clients_and_match_the_right_paths() {
     const STEPS: u64 = 16_000;
-    let events = assert_allowed("the model of lockouts", STEPS, History::favour_lockouts);
+    let mut events = assert_allowed("the model of lockouts", STEPS, History::favour_lockouts);
+    *events.entry(Event::BlockOutlastsOverride).or_default() +=
+        (0..200).map(run_into_an_expiring_override).sum::<u64>();
     println!("figure: {events:?}");
     assert!(setting("STEPS", STEPS) < STEPS || events.values().all(|count| *count > 0), "some never occur: {events:?}");
+}
+
+/// A client that is blocked shortly before its override expires is too rare in the other histories. Returns how often it was.
+fn run_into_an_expiring_override(seed: u64) -> u64 {
+    let start = Date::from_seconds(1_800_000_000);
+    let mut generator = Generator::new(seed, "default", LATEST);
+    generator.favour_lockouts();
+    let name = generator.policy_name();
+    let policy = generator.policy(name);
+    if !policy.has_lockout() {
+        return 0;
+    }
+    let mut expiring = generator.quota_override(&policy, start);
+    expiring.expires_at = Some(Date::from_seconds(start.seconds() + 2));
+    let mut history = History::given(vec![policy], vec![expiring], start).unwrap();
+    for _ in 0..30 {
+        let hits = generator.hits().try_into().unwrap();
+        history.decide(&generator.request(hits)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        history.wait(crate::SECOND / 10).unwrap();
+    }
+    history.model.count(Event::BlockOutlastsOverride)
 }
 
 /// Feature level 2 has known defects, so it shows that the model and its generator find them.
