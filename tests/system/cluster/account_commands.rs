@@ -394,7 +394,8 @@ pub(crate) fn plugin(cluster: &Cluster) -> Command {
         r#"#!/bin/sh
 [ "$1" = get ] && echo '{pods}' && exit
 export QUORATE_SERVER=$2
-shift 6
+until [ $1 = /ratelimiter ]; do shift; done
+shift
 [ -e '{dir}/cut' ] || exec '{0}' "$@"
 '{0}' "$@" 2>/dev/null | head -c 300
 "#,

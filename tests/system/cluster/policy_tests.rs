@@ -119,7 +119,7 @@ fn invalid_test_file_is_refused_with_its_place() {
 
 #[test]
 fn step_says_that_it_takes_no_slots() {
-    let policies = policy("p", "limits: [{algorithm: Concurrency, limit: 1}]");
+    let policies = policy("p", "limits: [{algorithm: Concurrency, limit: 1, holdTimeout: 1m}]");
     let printed = test(&policies, suite("{request: {client_id: a}, times: 2, expect: {admitted: 2}}"));
     assert_contains(&printed.err, &["step 1: its requests take no slots"]);
 }
