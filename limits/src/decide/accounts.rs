@@ -196,6 +196,7 @@ impl DecisionContext<'_> {
         let AccountCharge { charged, first, is_only_for_keys, is_added, .. } = own;
         let ChargedLimit { charge, limit, id, .. } = charged;
         let weight = open.weight;
+        let may_be_stale = open.may_lack_keys || self.may_have_stale_plan(charge);
         let value = if is_denied {
             None
         } else if is_added {
@@ -214,7 +215,7 @@ impl DecisionContext<'_> {
         } else {
             first
         };
-        if value.is_some() && self.may_have_stale_plan(charge) {
+        if value.is_some() && may_be_stale {
             writes.accounts.follow_ups.push((charge.policy, id, FollowUp::Refresh));
         }
         let policy = charge.policy;

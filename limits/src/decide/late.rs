@@ -59,6 +59,7 @@ impl DecisionContext<'_> {
         let bounds =
             (bounds.end >= room.end).then_some(Bounds { start: bounds.start.max(room.start), end: room.end })?;
         let id = open.account.add_previous(bounds, time.seconds(), terms, book, clock)?;
+        source.add_expired_plans(&mut open.account, id, book);
         if !open.novelty.is_new_account() && open.novelty != Novelty::End {
             open.novelty = Novelty::Period;
         }

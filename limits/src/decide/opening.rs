@@ -59,6 +59,8 @@ pub(crate) struct OpenAccount<'a> {
     pub unresolved: Option<Calendar>,
     /// Whether it would replace a [corrupt](Account::is_corrupt) account, and so must not be stored.
     pub is_corrupt: bool,
+    /// Whether it has refused the keys of a late request, which another account of its client may take. It must then be refreshed.
+    pub may_lack_keys: bool,
     /// The request's time, if it has changed the account's keys. Their plan applies from then on.
     keys_changed_at: Option<SpentAt>,
 }
@@ -102,6 +104,8 @@ impl<'a> DecisionContext<'a> {
             if let Some(own) = &limit.calendar {
                 let (calendar, present) = brought.unwrap_or((own, present?));
                 self.begin_account(&mut account, book, limit, calendar, present, stored.as_ref());
+                let period = account.newest_id();
+                self.terms_source(row).add_expired_plans(&mut account, period, book);
             }
             let is_resolved = brought.is_some();
             let unresolved = other_calendar.filter(|_| !is_resolved);
@@ -117,6 +121,7 @@ impl<'a> DecisionContext<'a> {
                 has_new_keys,
                 unresolved,
                 is_corrupt,
+                may_lack_keys: false,
                 keys_changed_at: None,
             });
         };
@@ -155,6 +160,12 @@ impl<'a> DecisionContext<'a> {
             account.set_plan_since(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), keys_changed_at, clock);
         }
         self.drop_keys_without_room(charge.policy, &mut account, book);
+        if novelty == Novelty::Period {
+            let period = account.newest_id();
+            self.terms_source(row).add_expired_plans(&mut account, period, book);
+        }
+        let may_lack_keys =
+            time.is_some() && account.keys_revision() < row.revision && self.level.remembers_former_plans();
         // Only a new period needs the history.
         let is_corrupt = novelty == Novelty::Period && stored.as_ref().is_some_and(Account::is_corrupt);
         Some(OpenAccount {
@@ -165,6 +176,7 @@ impl<'a> DecisionContext<'a> {
             has_new_keys: false,
             unresolved,
             is_corrupt,
+            may_lack_keys,
             keys_changed_at,
         })
     }

@@ -41,7 +41,6 @@ pub(super) fn open_accounts<'a>(
 ) -> Result<ClientAccounts<'a>, AccountOutcome> {
     let context = state.decision_context(state.now);
     let charge = &adjust.charge;
-    let may_be_stale = context.may_have_stale_plan(charge);
     let mut accounts = ClientAccounts::default();
     for (limit, id) in context.limits_of(row, charge) {
         let target = AccountTarget { row, charge, limit: &limit, id };
@@ -51,6 +50,7 @@ pub(super) fn open_accounts<'a>(
         }
         let book = open.book;
         let stored_weight = open.weight;
+        let may_be_stale = open.may_lack_keys || context.may_have_stale_plan(charge);
         let draft_of = |account| Draft::new(state, charge.policy, account, book).with_stale_plan(may_be_stale);
         if limit.name == adjust.limit {
             let period = match context.place(row, charge, &mut open) {

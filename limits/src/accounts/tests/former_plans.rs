@@ -1,6 +1,6 @@
 //! Which plan covers a report with a time. Free has 1,000 a month, pro has 100,000, and a balance pays the rest.
 
-use super::late::with_grace;
+use super::late::{at, with_grace};
 use super::terms::{FREE, PRO, deal, free, on_plan, pro};
 use super::*;
 use crate::base::level::INVOICES;
@@ -36,6 +36,62 @@ fn expired_trial_covers_its_own_time_and_the_hour_before() {
         assert_eq!(used_and_drawn(&world.row()), expected, "{time}");
         assert_eq!(world.row().plan_limit(), FREE);
     }
+}
+
+#[test]
+fn trial_that_expired_before_the_first_request_of_a_month_covers_its_time() {
+    for has_march in [false, true] {
+        for (time, expected) in [("17:55:00", [20_000, 0]), ("18:00:01", [1000, 19_000])] {
+            let mut world = shop_at_level(LATEST);
+            if has_march {
+                assert!(world.admits(&free(10)));
+            }
+            world.advance_to("2027-04-02T15:00:00Z").put_overrides(vec![deal(PRO, Some("2027-04-02T18:00:00Z"))]);
+            world.advance_to("2027-04-02T18:01:00Z");
+            world.report_at(&format!("2027-04-02T{time}Z"), report("a", 20_000));
+            assert_eq!(used_and_drawn(&world.row()), expected, "{time}");
+            assert_eq!(world.row().plan_limit(), FREE);
+        }
+    }
+}
+
+#[test]
+fn trial_until_the_end_of_a_month_covers_a_first_report_for_that_month_and_none_for_the_next() {
+    let mut world = shop_at_level(LATEST);
+    world.put_overrides(vec![deal(PRO, Some("2027-04-01T00:00:00Z"))]);
+    world.advance_to("2027-04-01T08:00:00Z");
+    world.report_at("2027-03-31T23:55:00Z", report("a", 20_000));
+    world.report_at("2027-04-01T00:00:00Z", report("a", 20_000));
+    assert_eq!(used_and_drawn(&world.last_ended()), [20_000, 0]);
+    assert_eq!(used_and_drawn(&world.row()), [1000, 19_000]);
+}
+
+#[test]
+fn trial_is_found_among_many_that_expire_with_it_and_covers_no_other_client() {
+    let of_client = |client: String| {
+        let QuotaOverride { expires_at, limits, .. } = deal(PRO, Some("2027-03-30T18:00:00Z"));
+        QuotaOverride { expires_at, limits, ..crate::testing::quota_override(&client, "p", PRO) }
+    };
+    let mut world = shop_at_level(LATEST);
+    world.put_overrides((0..1000).map(|number| of_client(number.to_string())).collect());
+    world.advance_to("2027-03-30T18:01:00Z");
+    // The last one is not marked as expired yet.
+    for (client, expected) in [("999", [20_000, 0]), ("0", [20_000, 0]), ("1000", [1000, 19_000])] {
+        let mut command = world.command(&at("2027-03-30T17:55:00Z", report(client, 20_000)));
+        let Command::Decide { charges, .. } = &mut command else { unreachable!() };
+        charges[0].resolved.overrides_revision = Resolved::RECENT_ENOUGH;
+        world.send(vec![command]);
+        assert_eq!(used_and_drawn(&world.periods(client, PeriodSpan::Open)[0]), expected, "{client}");
+    }
+}
+
+#[test]
+fn expired_trial_covers_nothing_that_a_revocation_has_outranked() {
+    let revocation = QuotaOverride { name: policy_name("revoked"), priority: 1, ..deal(0, None) };
+    let mut world = shop_at_level(LATEST);
+    world.put_overrides(vec![deal(PRO, Some("2027-03-30T18:00:00Z")), revocation]);
+    world.advance_to("2027-03-30T18:01:00Z").report_at("2027-03-30T17:55:00Z", report("a", 20_000));
+    assert_eq!(used_and_drawn(&world.row()), [0, 20_000]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ pub(super) fn with_grace(seconds: u32) -> Policy {
     policy
 }
 
-fn at(time: &str, mut report: Request) -> Request {
+pub(super) fn at(time: &str, mut report: Request) -> Request {
     report.descriptors[0].time = SpentAt::parse(time);
     report
 }
@@ -173,6 +173,24 @@ fn older_report_that_opens_the_account_of_a_new_limit_changes_no_plan() {
     let open = world.advance(SECOND).periods("a", PeriodSpan::Open);
     let keys: Vec<_> = open.into_iter().map(|it| it.terms.unwrap().keys).collect();
     assert_eq!(keys, vec![AccountKeys::of([("plan", "pro")]); 3]);
+}
+
+#[test]
+fn ended_period_of_a_limit_that_returned_has_the_plan_of_the_latest_report() {
+    let policy = with_grace(0);
+    let mut renamed = policy.clone();
+    "other".clone_into(&mut renamed.limits[0].name);
+    "other".clone_into(&mut renamed.overrides[0].limits[0].name);
+    let mut world = world(policy.clone());
+    assert!(world.admits(&on_plan("pro", tokens("a", 1))));
+    world.put(renamed);
+    assert!(world.advance_to("2027-03-30T12:01:00Z").admits(&on_plan("free", tokens("a", 1))));
+    world.advance_to("2027-03-30T12:03:00Z").put(policy);
+    // Only the balance knows that the client's keys are older than this report.
+    world.report_at("2027-03-30T12:02:00Z", on_plan("pro", report("a", 1)));
+    world.advance_to("2027-04-01T00:00:01Z");
+    let ended = world.periods("a", PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) });
+    assert_eq!(ended.iter().find(|it| &*it.name == "month").unwrap().plan_limit(), 5000);
 }
 
 #[test]

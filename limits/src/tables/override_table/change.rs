@@ -131,7 +131,9 @@ impl OverrideTable {
         set_member(&mut self.names, EntryByName(entry.clone()), is_added);
 
         let (mut result, indexed_before) = (Ok(()), self.index.bytes() + self.facts.bytes());
-        if !metadata.is_expired {
+        if metadata.is_expired {
+            self.expired.index(policy, id, definition, is_added);
+        } else {
             result = self.index.index((policy, id, metadata.lead), definition, is_added);
             self.facts.index(policy, definition, is_added);
             self.calendars.index(policy, definition, is_added);

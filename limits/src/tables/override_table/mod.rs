@@ -6,6 +6,7 @@ mod by_id;
 mod calendars;
 mod change;
 mod entry;
+mod expired;
 mod facts;
 mod hashes;
 mod index;
@@ -22,6 +23,7 @@ use self::by_id::EntriesById;
 use self::calendars::Calendars;
 pub(crate) use self::change::Moment;
 use self::entry::{EntryByName, PreparedEntry};
+use self::expired::ExpiredIndex;
 use self::facts::Facts;
 use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};
@@ -56,6 +58,7 @@ pub struct OverrideTable {
     index: MatchIndex,
     facts: Facts,
     calendars: Calendars,
+    expired: ExpiredIndex,
     namespaces: OrdMap<String, OverridesSize>,
     digests: OrdMap<(Owner, String), Digest>,
     size: OverridesSize,
@@ -208,8 +211,12 @@ impl OverrideTable {
 
     #[inline]
     fn plan_with(&self, row: &PolicyRow, entry: &PreparedEntry) -> Option<PlanRef<'_>> {
-        let has_ended = entry.is_expired || (self.expiring_until.is_some() && self.is_expiring(entry.expires_at()));
-        if has_ended { None } else { self.plans.get(row, entry) }
+        if self.has_ended(entry) { None } else { self.plans.get(row, entry) }
+    }
+
+    #[inline]
+    fn has_ended(&self, entry: &PreparedEntry) -> bool {
+        entry.is_expired || (self.expiring_until.is_some() && self.is_expiring(entry.expires_at()))
     }
 
     /// The [stated](crate::policy::plan::Plan::stated) limits of that plan.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::month::Month;
-use super::offer::{Name, Offer, PLANS, Plan};
+use super::offer::{MONTHLY_NAMES, Name, Offer, PLANS, Plan};
 use crate::calendar::{DAY, Date, NEVER};
 use crate::ledger::{ORGS, Org};
 
@@ -144,9 +144,39 @@ impl Ledger {
 
     /// The month of a new request. That also begins the open month.
     pub fn book(&mut self, key: RowKey) -> &mut Month {
-        self.months.entry(RowKey { end: self.month_end, ..key }).or_default();
+        self.begin(RowKey { end: self.month_end, ..key });
         self.note_plan(key.org, self.now);
-        self.months.entry(key).or_default()
+        self.begin(key)
+    }
+
+    /// A trial counts even if it has expired before the first request of a month.
+    fn begin(&mut self, key: RowKey) -> &mut Month {
+        let start = self.offer.cycle.month_start(key.end - 1, 0);
+        let customer = &self.customers[key.org];
+        let allowance = customer.allowance_at(self.now);
+        let trial = customer.deal.filter(|deal| start < deal.expires && deal.expires <= self.now);
+        self.months.entry(key).or_insert_with(|| {
+            let mut month = Month::default();
+            if let Some(trial) = trial.filter(|trial| trial.limit > allowance) {
+                month.note_plan(start, trial.limit);
+                month.note_plan(trial.expires, allowance);
+            }
+            month
+        })
+    }
+
+    /// Credit pays for the oldest use first, so a balance's debt goes to the months that drew last. `can_change` excludes those
+    /// that were invoiced.
+    pub fn divide_debt(&mut self, balance: RowKey, mut debt: i64, can_change: impl Fn(RowKey) -> bool) {
+        let drawing = Some(self.month_key(balance.org, None)).filter(|_| balance.name == self.offer.packs);
+        let mut months: Vec<_> = self.months.iter_mut().filter(|(key, _)| key.org == balance.org).collect();
+        months.sort_by_key(|(key, _)| (Some(**key) == drawing, key.end, key.name != MONTHLY_NAMES[0]));
+        for (key, month) in months.into_iter().rev() {
+            if can_change(*key) {
+                month.overdrawn.insert(balance.name, debt.min(month.paid_by(balance.name)));
+            }
+            debt = (debt - month.overdrawn.get(balance.name).unwrap_or(&0)).max(0);
+        }
     }
 
     /// Must follow whatever may change a customer's allowance.
@@ -164,8 +194,7 @@ impl Ledger {
 
     pub fn paid_by(&self, balance: RowKey) -> i64 {
         let months = self.months.iter().filter(|(key, _)| key.org == balance.org);
-        let payments = months.flat_map(|(_, month)| &month.payments);
-        payments.filter(|payment| payment.balance == balance.name).map(|payment| payment.amount).sum()
+        months.map(|(_, month)| month.paid_by(balance.name)).sum()
     }
 
     pub fn reserved(&self, month: RowKey) -> i64 {

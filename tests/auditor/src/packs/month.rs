@@ -1,6 +1,6 @@
 //! What a customer notes about one month of one limit, and what its row may then say.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::offer::Name;
 use crate::api::{Row, describe};
@@ -34,7 +34,9 @@ pub struct Month {
     /// All since its first request, the oldest first.
     plans: Vec<PlanChange>,
     /// The oldest first.
-    pub payments: Vec<Payment>,
+    payments: Vec<Payment>,
+    /// For each balance, the part of its payments for which it had no credit.
+    pub overdrawn: BTreeMap<Name, i64>,
 }
 
 impl Month {
@@ -65,6 +67,10 @@ impl Month {
         let was_there = |allowance| self.plans.iter().any(|it| it.allowance == allowance && it.date <= time + HOUR);
         let later = self.plans.windows(2).filter(|pair| time <= pair[1].date);
         later.map(|pair| pair[0].allowance).filter(|allowance| was_there(*allowance)).max()
+    }
+
+    pub fn paid_by(&self, balance: Name) -> i64 {
+        self.payments.iter().filter(|payment| payment.balance == balance).map(|payment| payment.amount).sum()
     }
 
     /// A negative amount is a refund, which undoes the latest payments.

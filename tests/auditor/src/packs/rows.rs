@@ -63,7 +63,7 @@ impl Year {
         self.audit_months(&before);
         for org in ORGS {
             self.audit_credit(org);
-            self.audit_debt(org);
+            self.audit_debt(org, &before);
         }
         let change = difference(&before, &self.rows, self.ledger.invoiced_until);
         self.findings.require(Sentence::CompleteNeverChanges, change.is_none(), || change.unwrap());
@@ -121,15 +121,25 @@ impl Year {
         });
     }
 
-    fn audit_debt(&mut self, org: Org) {
-        let rows: Vec<_> = self.rows.values().filter(|row| row.org == org).collect();
-        let debt: i64 = rows.iter().filter(|row| row.end == NEVER).map(|row| row.overage).sum();
-        let to_invoice: i64 = rows.iter().filter(|row| !row.is_final).map(|row| row.overdrawn).sum();
-        let drawn_earlier: i64 = rows.iter().filter(|row| row.is_final).map(|row| row.drawn).sum();
-        let is_part = rows.iter().all(|row| row.overdrawn <= row.drawn);
-        let adds_up = to_invoice <= debt && debt <= to_invoice + drawn_earlier;
-        self.findings.require(Sentence::DebtIsInvoicedOnce, is_part && adds_up, || {
-            rows.iter().map(|row| row.json.to_string()).collect::<Vec<_>>().join(", ")
+    fn audit_debt(&mut self, org: Org, before: &Rows) {
+        let Self { ledger, findings, rows, .. } = self;
+        let can_change = |key: RowKey| {
+            rows.get(&key).is_some_and(|row| !row.is_final || before.get(&key).is_none_or(|it| it.drawn != row.drawn))
+        };
+        for name in PACKS_NAMES {
+            let key = RowKey { org, end: NEVER, name };
+            let figures = |rows: &Rows| rows.get(&key).map(|row| (row.used, row.granted));
+            if let Some(balance) = rows.get(&key).filter(|_| figures(rows) != figures(before)) {
+                ledger.divide_debt(key, balance.overage, can_change);
+            }
+        }
+        let own = || rows.iter().filter(|(key, _)| key.org == org);
+        let owed = |key| ledger.months.get(key).map_or(0, |month| month.overdrawn.values().sum());
+        let debt: i64 = own().filter(|(key, _)| key.end == NEVER).map(|(_, row)| row.overage).sum();
+        let to_invoice: i64 = own().filter(|(_, row)| !row.is_final).map(|(_, row)| row.overdrawn).sum();
+        let is_right = to_invoice <= debt && own().all(|(key, row)| row.overdrawn == owed(key));
+        findings.require(Sentence::DebtIsInvoicedOnce, is_right, || {
+            own().map(|(key, row)| format!("{} is owed: {}", owed(key), row.json)).collect::<Vec<_>>().join(", ")
         });
     }
 

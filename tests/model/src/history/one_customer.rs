@@ -32,6 +32,10 @@ impl History {
         }
         let policy = self.price_list([6, 15, 40]);
         let mut scenes = self.failed_calls();
+        if self.generator.happens(40) {
+            let late = Scene::LateReport(PLANS[0], self.generator.one_of(&[1, 3, 10]));
+            scenes.extend([Scene::Delete, Scene::Trial, Scene::Wait(5), late]);
+        }
         scenes.extend((0..200).map(|_| self.random_scene()));
         self.story = Some(Story::new(policy.clone(), scenes.into()));
         ("a price list", self.apply(Some(Command::ChangePolicies(PolicyChange::ReplaceAll(Owner::Api, vec![policy])))))

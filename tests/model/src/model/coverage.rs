@@ -22,12 +22,14 @@ pub enum Event {
     TemplateDisplacesFallback,
     UnusedAccountGoes,
     ReportUnderHigherPlan,
+    TrialBeforeFirstRequest,
     /// A period that is or was overdrawn has credit for some of what it has drawn.
     CreditCoversPart,
 }
 
 impl Event {
-    pub const OF_ACCOUNTS: [Self; 3] = [Self::UnusedAccountGoes, Self::ReportUnderHigherPlan, Self::CreditCoversPart];
+    pub const OF_ACCOUNTS: [Self; 4] =
+        [Self::UnusedAccountGoes, Self::ReportUnderHigherPlan, Self::TrialBeforeFirstRequest, Self::CreditCoversPart];
     pub const OF_LOCKOUTS: [Self; 13] = [
         Self::Block,
         Self::ShadowBlock,

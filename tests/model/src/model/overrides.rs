@@ -21,6 +21,12 @@ pub struct Object {
     is_expired: bool,
 }
 
+impl Object {
+    fn is_of(&self, policy: &Policy) -> bool {
+        self.definition.policy == policy.name.name && self.definition.name.namespace == policy.name.namespace
+    }
+}
+
 impl Model {
     /// Follows a change. The bounds on the number of overrides are not modelled.
     pub(super) fn change_objects(&mut self, change: &OverrideChange, outcome: &OverrideOutcome) -> Checked {
@@ -72,8 +78,11 @@ impl Model {
     }
 
     pub(super) fn objects_of<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = &'a Object> {
-        let is_own = |it: &QuotaOverride| it.policy == policy.name.name && it.name.namespace == policy.name.namespace;
-        self.objects.values().filter(move |object| !object.is_expired && is_own(&object.definition))
+        self.objects.values().filter(move |object| !object.is_expired && object.is_of(policy))
+    }
+
+    pub(super) fn expired_objects_of<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = &'a Object> {
+        self.objects.values().filter(move |object| object.is_expired && object.is_of(policy))
     }
 
     /// The limits of a policy with an override; `None` if there is no such override, or it has no effect.
@@ -199,7 +208,7 @@ impl Model {
 }
 
 /// `None` if an override names a limit that the policy lacks, or a value that the limit cannot have.
-fn applied(definition: &QuotaOverride, policy: &Policy) -> Option<Vec<Limit>> {
+pub fn applied(definition: &QuotaOverride, policy: &Policy) -> Option<Vec<Limit>> {
     let mut limits = if definition.limits.is_empty() { Vec::new() } else { policy.limits.clone() };
     for values in &definition.limits {
         let (at, limit) = limits.iter_mut().enumerate().find(|(_, limit)| limit.name == values.name)?;

@@ -6,6 +6,7 @@ use quorate_limits::{AccountKeys, Date, KeyMatch, Limit, Overridden, Policy, Val
 
 use super::Model;
 use super::books::Book;
+use super::overrides::{Object, applied};
 
 /// The keys of a request that overrides test, with their values.
 pub type Keys = BTreeMap<String, String>;
@@ -36,6 +37,12 @@ pub struct Selected {
     pub override_name: Option<String>,
 }
 
+/// The limit of an override that has expired, and when it did, in seconds.
+pub struct Trial {
+    pub limit: u64,
+    pub expiry: u64,
+}
+
 pub fn keys_of(keys: &AccountKeys) -> Keys {
     keys.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
@@ -45,7 +52,17 @@ pub fn bounded(keys: Keys) -> Option<Keys> {
     (keys.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() <= 256).then_some(keys)
 }
 
-impl Candidate<'_> {
+impl<'o> Candidate<'o> {
+    fn of(object: &'o Object) -> Self {
+        Self {
+            overridden: Overridden::Object(object.id),
+            name: object.definition.name.name.clone(),
+            matches: &object.definition.matches,
+            priority: object.definition.priority,
+            expires_at: object.definition.expires_at,
+        }
+    }
+
     /// `None` unless all its conditions hold.
     fn rank<'a>(&self, value_of: impl Fn(&str) -> Option<&'a str>) -> Option<Rank> {
         let mut rank = Rank { priority: self.priority, ..Rank::default() };
@@ -83,13 +100,7 @@ impl Model {
             priority: inline.priority,
             expires_at: None,
         });
-        inline.chain(self.objects_of(policy).map(|object| Candidate {
-            overridden: Overridden::Object(object.id),
-            name: object.definition.name.name.clone(),
-            matches: &object.definition.matches,
-            priority: object.definition.priority,
-            expires_at: object.definition.expires_at,
-        }))
+        inline.chain(self.objects_of(policy).map(Candidate::of))
     }
 
     /// The override that applies to these values, among those that last beyond `after`.
@@ -135,6 +146,20 @@ impl Model {
         let limits = self.limits(policy, winner.as_ref().map_or(Overridden::None, |it| it.overridden))?;
         let limit = limits.into_iter().find(|limit| limit.name == book.name)?;
         Some(Selected { limit, override_name: winner.map(|it| it.name) })
+    }
+
+    /// The overrides that a client would have if they had not expired since this second.
+    pub(super) fn trials(&self, book: &Book, client: &[String], keys: Option<&Keys>, start: u64) -> Vec<Trial> {
+        let policy = &self.policies[&book.policy];
+        let value_of = |key: &str| value_in(book, client, keys, key);
+        let present = self.winner(policy, None, value_of).map(|(rank, _)| rank);
+        let trial = |object: &Object| {
+            let expiry = object.definition.expires_at.filter(|expiry| *expiry > Date::from_seconds(start))?;
+            Candidate::of(object).rank(value_of).filter(|rank| Some(*rank) >= present)?;
+            let limit = applied(&object.definition, policy)?.into_iter().find(|limit| limit.name == book.name)?;
+            Some(Trial { limit: limit.limit, expiry: expiry.seconds() })
+        };
+        self.expired_objects_of(policy).filter_map(trial).collect()
     }
 
     /// The override that a client gets with these keys, also if its limit is retired.

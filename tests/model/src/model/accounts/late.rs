@@ -3,6 +3,7 @@
 use quorate_limits::{CounterId, Date};
 
 use super::amounts::Amounts;
+use super::former_plans::FormerPlans;
 use super::period::Period;
 use super::plans::RequestTerms;
 use super::{Account, Accounts};
@@ -46,6 +47,12 @@ impl Account {
         of_keys.max(of_time).filter(|limit| *limit > period.amounts.plan.limit)
     }
 
+    /// A new period owes its client the trials that have ended since its start.
+    pub(super) fn earlier_trials(&self, model: &Model, new: &Period, keys: Option<&Keys>) -> FormerPlans {
+        let trials = if new.end > 0 { model.trials(&self.book, &self.client, keys, new.start) } else { Vec::new() };
+        FormerPlans::of_trials(&trials, new.start, new.amounts.plan.limit)
+    }
+
     /// The period just before the open one, if the client was idle in it.
     fn missing_period(&self, model: &Model, time: u64, terms: &RequestTerms) -> Option<Period> {
         let (open, previous, life) = (self.newest(), self.periods.iter().nth_back(1), &model.books[&self.book]);
@@ -83,7 +90,8 @@ impl Accounts {
             return Some(period.serial);
         }
         self.periods += 1;
-        account.periods.insert(account.periods.len() - 1, Period { serial: self.periods, ..period });
+        let former_plans = account.earlier_trials(model, &period, period.last_keys.as_ref());
+        account.periods.insert(account.periods.len() - 1, Period { serial: self.periods, former_plans, ..period });
         Some(self.periods)
     }
 
