@@ -3,6 +3,7 @@
 use super::announcing::announce;
 use super::debt::divide_debt;
 use super::draft::{Draft, PeriodAddress};
+use super::{load, update_terms};
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
@@ -16,7 +17,12 @@ pub(super) fn draw(
     before: ExcessBefore,
 ) -> Option<u64> {
     let mut allowance = Draft::load(state, address.policy, address.account)?;
-    let mut payer = Draft::load(state, address.policy, balance)?;
+    let (mut payer, book) = load(state, address.policy, balance)?;
+    // Its event must not show the `soft` of an override that has just expired.
+    if state.level.announces_cut_offs() && state.terms_pass.has_work() {
+        update_terms(state, address.policy, &mut payer, book)?;
+    }
+    let mut payer = Draft::new(state, address.policy, payer, book);
     let drawn = allowance.edit_as_step(address.period, |period| period.draw_growth(payer.book().number, before))??;
     let allowance = allowance.finish();
     if drawn == 0 {

@@ -281,3 +281,16 @@ fn event_of_a_denial_shows_the_credit_that_is_reserved_under_its_plan() {
     assert_eq!((&*event.period.name, event.is_denied, event.period.reserved), ("credit", true, 90));
     assert_eq!(world.split(), [590, 410, 0, 50, 90]);
 }
+
+#[test]
+fn event_of_a_balance_is_not_soft_once_its_override_has_expired() {
+    let mut world = with_credit(100);
+    let mut invoiced = super::terms::deal(1000, Some("2027-03-30T12:00:30Z"));
+    invoiced.limits.push(LimitValues { name: "credit".to_owned(), soft: Some(true), ..LimitValues::default() });
+    world.put_overrides(vec![invoiced]);
+    world.hold(1, &tokens("a", 2000));
+    world.advance(120 * SECOND);
+    let page = world.machine.events("test", None).unwrap();
+    let of_credit = page.events().map(|(event, _)| event.period).filter(|period| &*period.name == "credit");
+    assert_eq!(of_credit.map(|period| period.terms.unwrap().soft).collect::<Vec<_>>(), [false; 2]);
+}
