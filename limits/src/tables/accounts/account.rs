@@ -232,9 +232,10 @@ impl Account {
         let is_empty = |tally: &Tally| tally.total() == 0 && tally.drawn() == 0;
         let was_final = |tally: &Tally| self.is_final(tally, book, clock) && !was_reserved(self.id_of(tally));
         self.stored.is_provisional()
-            && self.stored.has_valid_history()
+            && is_empty(self.newest())
             && self.adjustments().is_none()
             && !self.has_reservations(clock)
+            && self.stored.has_valid_history()
             && self.stored_periods().all(|tally| is_empty(&tally) && !was_final(&tally))
     }
 
