@@ -181,6 +181,7 @@ impl Accounts {
         };
         let give_back = |period: &mut Period| period.amounts.record(Entry::GiveBack(given.amount));
         self.change_and_return_credit(model, given.counter, period.serial, false, give_back);
+        self.assign_debt(model, given.counter);
     }
 
     fn forget(

@@ -25,11 +25,14 @@ pub struct Remembered {
 }
 
 /// Under what a request reaches one account.
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct RequestTerms {
     /// What the account remembers afterwards; `None` if it is unsure.
     pub keys: Option<Keys>,
     /// False if the account is unsure and the request has no keys either, or if the request is older than the keys.
     gives_keys: bool,
+    /// Whether it brings new keys that the account has no room for. They are a change of keys nevertheless.
+    lacks_room: bool,
     pub plan: Plan,
     pub calendar: Option<Calendar>,
     /// Whether the bounds of that calendar's present period are known. They are not if no keys select it.
@@ -125,7 +128,8 @@ impl Accounts {
 
     pub(super) fn terms(&self, model: &Model, line: &Line, sender: Sender) -> RequestTerms {
         let terms = self.terms_with_room(model, line, sender);
-        RequestTerms { keys: terms.keys.filter(|keys| !self.lacks_room_for(model, line.key.1, keys)), ..terms }
+        let lacks_room = terms.keys.as_ref().is_some_and(|keys| self.lacks_room_for(model, line.key.1, keys));
+        RequestTerms { keys: terms.keys.filter(|_| !lacks_room), lacks_room, ..terms }
     }
 
     fn terms_with_room(&self, model: &Model, line: &Line, sender: Sender) -> RequestTerms {
@@ -137,6 +141,7 @@ impl Accounts {
             older: None,
             keys: line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).map(keys_of),
             gives_keys: line.terms.is_some(),
+            lacks_room: false,
             plan: Plan::of(&line.limit),
             calendar: line.limit.calendar.clone(),
             has_bounds: true,
@@ -272,6 +277,9 @@ impl Accounts {
         let changed_at = terms.time.filter(|_| account.keys != terms.keys).map_or(model.today(), |time| time - 1);
         account.set_keys(model, terms.keys.as_ref());
         account.keys_since = terms.time.filter(|_| terms.dates_keys).unwrap_or(account.keys_since);
+        if terms.lacks_room {
+            account.keys_since = model.today();
+        }
         if terms.gives_keys {
             account.keys_revision = self.revisions[&account.book.policy];
         }

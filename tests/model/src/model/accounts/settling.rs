@@ -254,7 +254,16 @@ impl Accounts {
             }
         }
         // Those without a payer come first, because they are older than the overflow.
-        for ((payer, counter, serial), ids) in ended {
+        while let Some(((payer, counter, serial), ids)) = ended.pop_first() {
+            // They end at one moment, so only the result is announced.
+            if payer.is_none()
+                && ended.keys().any(|(_, other, its_serial)| (*other, *its_serial) == (counter, serial))
+                && let Some(period) = self.period_mut(counter, serial)
+            {
+                period.marks.follow_plan(&period.amounts);
+                period.amounts.record(Entry::Spend(Usage::Keep(ids), None));
+                continue;
+            }
             // A retired balance may go with what has just ended.
             let payer = payer.filter(|payer| !self.all[payer].has_faded(model));
             self.spend(model, counter, serial, payer, Usage::Keep(ids));

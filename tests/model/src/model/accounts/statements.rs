@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_limits::feature_level::LATEST;
 use quorate_limits::{
-    AccountPage, AccountPeriod, Completeness, Date, Lost, Pending, PeriodSpan, PolicyName, StateMachine,
+    AccountPage, AccountPeriod, Completeness, Date, Level, Lost, Pending, PeriodSpan, PolicyName, StateMachine,
 };
 
 use super::listing::invoiced;
@@ -149,7 +150,12 @@ impl Statements {
 
     /// The statement of one client is lost by its own deletion, and by nobody else's.
     pub fn check_client(&self, page: &AccountPage, client: &[(String, String)]) -> Checked {
-        let own = self.deleted_clients.iter().filter(|(keys, _)| client.iter().all(|key| keys.contains(key)));
+        // An address stands for its network.
+        let counted = |(key, value): &(String, String)| {
+            (key.clone(), page.policy().counted_value(key, value, Level(LATEST)).into_owned())
+        };
+        let is_named = |keys: &[_]| client.iter().all(|key| keys.contains(key) || keys.contains(&counted(key)));
+        let own = self.deleted_clients.iter().filter(|(keys, _)| is_named(keys));
         for selection in self.deleted_clients.values().flat_map(BTreeMap::keys) {
             let is_said = selection.verdict(page).lost.contains(&Lost::Deleted);
             let is_right = match own.clone().filter_map(|(_, periods)| periods.get(selection)).max() {

@@ -54,13 +54,13 @@ impl Payments {
         }
     }
 
-    /// Takes back up to this amount, the latest payment first.
+    /// Takes back up to this amount. The latest use goes first, and so does debt.
     pub(super) fn take(&mut self, mut rest: u64) -> Self {
         let mut taken = Vec::new();
         for payment in self.0.iter_mut().rev() {
             let amount = take(rest, [&mut payment.amount]);
             taken.extend((amount > 0).then_some(Payment { amount, ..*payment }));
-            payment.overdrawn = payment.overdrawn.min(payment.amount);
+            payment.overdrawn = payment.overdrawn.saturating_sub(amount);
             rest -= amount;
         }
         self.0.retain(|payment| payment.amount > 0);
