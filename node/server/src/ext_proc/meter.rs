@@ -66,7 +66,7 @@ impl Meter {
     ) -> Result<Self, String> {
         let (mut call, mut body) = (None, RequestBody::Skipped);
         if let Some(options) = binding.model_usage()
-            && let Some(request) = ModelRequest::of(request)
+            && let Some(request) = ModelRequest::of(request, level)
         {
             request.refusal(options).map_or(Ok(()), Err)?;
             body = request.body(options);

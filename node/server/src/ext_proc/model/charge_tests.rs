@@ -4,7 +4,7 @@ use quorate_limits::binding::{Measure, Weights};
 use serde_json::{Value, json};
 
 use super::fixtures::{self, chat_event, events};
-use super::tests::{request, usage};
+use super::tests::{request_at, usage};
 use super::*;
 use crate::ext_proc::cost_reader::tests::{EVENTS, FRAMES, JSON, LINES, frame};
 
@@ -27,7 +27,7 @@ const PLAIN: Case = Case { content_type: JSON, ..STREAM };
 impl Case {
     fn counted(self, body: impl AsRef<[u8]>) -> [Counted; 2] {
         [5, 6].map(|level| {
-            let mut call = ModelCall::new(request(self.path, &[]), Level(level));
+            let mut call = ModelCall::new(request_at(Level(level), self.path, &[]), Level(level));
             call.feed_request(json!({"model": "free", "input": "word".repeat(9)}).to_string().as_bytes());
             call.read_headers(&Headers::of([("content-type", self.content_type)]));
             call.feed_response(body.as_ref());
@@ -180,6 +180,17 @@ fn later_report_replaces_the_input_and_the_output_that_it_has() {
     assert_eq!(STREAM.costs(events([gemini(169, 20), gemini(79, 12)])), [189, 91]);
     for last in [gemini(8, 0), gemini(0, 400), gemini(0, 0)] {
         assert_eq!(STREAM.costs(events([gemini(8, 400), last])), [408; 2]);
+    }
+    let only_thoughts =
+        json!({"usageMetadata": {"promptTokenCount": 87, "thoughtsTokenCount": 78, "totalTokenCount": 165}});
+    let [_, counted] = STREAM.counted(events([gemini(9, 21), only_thoughts]));
+    assert_eq!((counted.own.tokens.input, counted.own.tokens.output), (87, 78));
+}
+
+#[test]
+fn call_that_only_stores_something_is_free() {
+    for path in ["/v1beta/fileSearchStores", "/v1beta/fileSearchStores/a:uploadToFileSearchStore", "/v1/threads"] {
+        assert_eq!(Case { path, ..PLAIN }.costs(r#"{"name":"a"}"#), [MINIMUM, 0], "{path}");
     }
 }
 

@@ -200,7 +200,8 @@ impl ModelCall {
     fn most_tokens(&self) -> Option<Tokens> {
         let input = if self.is_embedding_of_text() { self.prompt.body_bytes() } else { TOKENS_MAX };
         let output = if self.request.endpoint == Endpoint::Embeddings { 0 } else { TOKENS_MAX };
-        let is_bounded = self.level.corrects_model_usage() && self.request.endpoint != Endpoint::Batch;
+        let is_bounded =
+            self.level.corrects_model_usage() && !matches!(self.request.endpoint, Endpoint::Batch | Endpoint::Realtime);
         is_bounded.then(|| Tokens { input, output, ..Tokens::default() })
     }
 

@@ -252,6 +252,11 @@ pub(super) mod level_6 {
         Provider { roots: &[""], input: &["num_tokens_prompt_total"], output: &["num_tokens_generated"], ..NOTHING },
     ];
 
+    /// Gemini's file search, and the Assistants API.
+    pub const FREE_PATHS: &[&str] = &["/fileSearchStores", ":uploadToFileSearchStore", "/assistants", "/threads"];
+    pub const REALTIME_PATHS: &[&str] =
+        &["/realtime/calls", "/realtime/client_secrets", "/realtime/sessions", "/realtime/transcription_sessions"];
+
     pub const MODELS: &[&str] = &["/model_id"];
     /// Of watsonx and Titan.
     pub const CHOICES: &[&str] = &[STOP_REASON, "/outputText"];

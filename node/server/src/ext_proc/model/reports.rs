@@ -41,6 +41,7 @@ impl Reports {
         let lacks_input = inputs().any(|count| count.value > Some(0)) && !inputs().any(is_positive);
         // The total next to only one of the two does not cover the call.
         let has_whole_total = lacks_input == lacks_output;
+        let has_total = has_whole_total && self.counts.iter().any(|it| it.field.kind == Kind::Total && is_positive(it));
         let part_of = |count: &Count| (count.field.provider, count.field.kind.part());
         for part in self.counts.chunk_by_mut(|a, b| part_of(a) == part_of(b)) {
             let differs = |count: &Count| read(count.field).is_some_and(|value| count.value != Some(value));
@@ -50,6 +51,8 @@ impl Reports {
                 count.value = match count.field.kind {
                     Kind::Total => reported.filter(|_| has_whole_total),
                     _ if !is_replaced => count.value.or(reported),
+                    // Whatever output the report leaves out is in its total.
+                    Kind::Output if has_total => reported,
                     // The other fields only add to the first one.
                     _ if position == 0 => reported.or(count.value),
                     _ => reported,

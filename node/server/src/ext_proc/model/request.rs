@@ -1,9 +1,10 @@
 //! What the head of a request says about a call to a model.
 
 use percent_encoding::percent_decode_str;
+use quorate_limits::Level;
 use quorate_limits::binding::ModelUsage;
 
-use super::providers::{BATCH_PATHS, EMBEDDING_PATHS, FREE_PATHS};
+use super::providers::{BATCH_PATHS, EMBEDDING_PATHS, FREE_PATHS, level_6};
 use crate::ext_proc::head::Headers;
 use crate::ext_proc::replies::RequestBody;
 
@@ -40,13 +41,15 @@ pub(super) enum Endpoint {
     Conversation,
     Upgrade,
     Batch,
+    /// It starts a WebRTC session, or returns the key for one. Its tokens never pass the gateway.
+    Realtime,
     #[default]
     Other,
 }
 
 impl ModelRequest {
     /// `None` if it costs nothing, like reading a stored response.
-    pub fn of(headers: &Headers) -> Option<Self> {
+    pub fn of(headers: &Headers, level: Level) -> Option<Self> {
         let method = headers.single(":method").unwrap_or_default();
         let is_upgrade = method == b"CONNECT" || headers.all("upgrade").next().is_some();
         if !is_upgrade && !method.eq_ignore_ascii_case(b"POST") {
@@ -66,6 +69,8 @@ impl ModelRequest {
             () if ends_with(&FREE_PATHS) => Endpoint::Free,
             () if ends_with(&["/conversations"]) => Endpoint::Conversation,
             () if ends_with(&BATCH_PATHS) => Endpoint::Batch,
+            () if level.corrects_model_usage() && ends_with(level_6::FREE_PATHS) => Endpoint::Free,
+            () if level.corrects_model_usage() && ends_with(level_6::REALTIME_PATHS) => Endpoint::Realtime,
             () => Endpoint::Other,
         };
         let is_signed = headers.all("authorization").any(|value| value.starts_with(b"AWS4-"))
@@ -85,6 +90,7 @@ impl ModelRequest {
             _ if options.allows_unmetered => None,
             Endpoint::Upgrade => Some(unmetered("an upgraded connection, such as a WebSocket,")),
             Endpoint::Batch => Some(unmetered("a batch")),
+            Endpoint::Realtime => Some(unmetered("a realtime session")),
             _ => None,
         }
     }

@@ -25,8 +25,12 @@ pub fn usage(measure: Measure, at_least: u64) -> ModelUsage {
 }
 
 pub fn request(path: &str, more: &[(&str, &str)]) -> ModelRequest {
-    ModelRequest::of(&Headers::of([(":method", "POST"), (":path", path)].into_iter().chain(more.iter().copied())))
-        .unwrap()
+    request_at(Level(LATEST), path, more)
+}
+
+pub fn request_at(level: Level, path: &str, more: &[(&str, &str)]) -> ModelRequest {
+    let headers = Headers::of([(":method", "POST"), (":path", path)].into_iter().chain(more.iter().copied()));
+    ModelRequest::of(&headers, level).unwrap()
 }
 
 fn call(path: &str, headers: &[(&str, &str)], chunks: &[&[u8]]) -> ModelCall {
@@ -149,7 +153,9 @@ fn what_generates_nothing_is_free_and_any_other_success_costs_the_reserve() {
     for (path, ending) in [("/count_tokens", COMPLETE), ("/", failed)] {
         assert_eq!(total(path, JSON, r#"{"usage":{"prompt_tokens":8}}"#, ending), (8, CostOutcome::Read));
     }
-    assert!(ModelRequest::of(&Headers::of([(":method", "GET"), (":path", "/v1/responses/a")])).is_none());
+    assert!(
+        ModelRequest::of(&Headers::of([(":method", "GET"), (":path", "/v1/responses/a")]), Level(LATEST)).is_none()
+    );
 }
 
 #[test]
@@ -239,6 +245,8 @@ fn work_whose_usage_no_response_reports_is_refused_unless_the_binding_allows_it(
             .map(|options| call.request.refusal(options).or_else(|| call.refusal(options, false)).is_some())
     };
     assert_eq!(refusals("/v1/realtime", &[("upgrade", "websocket")], ""), [true, false]);
+    assert_eq!(refusals("/v1/realtime/client_secrets", &[], "{}"), [true, false]);
+    assert_eq!(request_at(Level(5), "/v1/realtime/calls", &[]).refusal(&strict), None);
     assert_eq!(refusals("/v1/messages/batches/", &[], ""), [true, false]);
     assert_eq!(refusals("/v1/responses", &[], r#"{"b\u0061ckground" : true}"#), [true, false]);
     assert_eq!(
