@@ -217,6 +217,11 @@ impl<P: Platform> Node<P> {
         self.consensus.leadership().is_some()
     }
 
+    /// Whether its cluster has no other member, as far as it knows.
+    pub fn is_only_member(&self) -> bool {
+        self.consensus.view().membership.members.len() == 1
+    }
+
     pub fn is_draining(&self) -> bool {
         self.draining.load(Ordering::SeqCst)
     }

@@ -104,7 +104,7 @@ impl<P: Platform> Node<P> {
                 // A cluster that was reduced to one member is valid.
                 let was_larger = self.consensus.state().read(|state| state.members().removed().next().is_some());
                 let expects_others = self.options.bootstrap_expect > 1 && !was_larger;
-                expects_others && self.consensus.view().membership.members.len() == 1
+                expects_others && self.is_only_member()
             } else {
                 self.consensus.link().gossip.peers().len() == 1
             }

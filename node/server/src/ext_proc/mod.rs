@@ -139,6 +139,10 @@ impl ExternalProcessor {
         open > 0
     }
 
+    pub fn has_streams(&self) -> bool {
+        self.streams.open() > 0
+    }
+
     /// Waits until the streams that were let go are settled, for a few seconds at most. Returns whether all have ended.
     pub async fn drained(&self) -> bool {
         self.streams.until(StreamPhase::Drained).await;

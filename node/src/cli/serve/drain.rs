@@ -11,8 +11,15 @@ use super::signals::Signals;
 /// Without a `delay`, or after another signal, it waits neither for load balancers nor for streams.
 pub(super) async fn run(node: &Node<Tokio>, servers: Servers, signals: &mut Signals, delay: Option<Duration>) {
     tracing::info!(delay = ?delay.unwrap_or_default(), "draining");
-    servers.leave();
-    let ((), is_patient) = tokio::join!(on_tokio::drain(node), wait_for_load_balancers(delay, signals));
+    // The wait for streams can take minutes, and no other node could serve the remaining clients meanwhile.
+    let stays_ready = node.is_only_member() && servers.processor.has_streams();
+    let leave = async {
+        if !stays_ready {
+            servers.leave();
+            on_tokio::drain(node).await;
+        }
+    };
+    let ((), is_patient) = tokio::join!(leave, wait_for_load_balancers(delay, signals));
     let give_up = async {
         if is_patient {
             tokio::select! {
@@ -23,7 +30,7 @@ pub(super) async fn run(node: &Node<Tokio>, servers: Servers, signals: &mut Sign
     };
     let had_streams = servers.finish_streams(give_up).await;
     // It is still a voter, and can have won an election while it waited.
-    if is_patient && had_streams && node.leads() {
+    if stays_ready || (is_patient && had_streams && node.leads()) {
         on_tokio::drain(node).await;
     }
     servers.close().await;

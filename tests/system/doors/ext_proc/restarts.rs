@@ -185,6 +185,22 @@ async fn decommission(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_node_stays_ready_for_other_clients_while_it_waits() {
+    let scene = start(ClusterBuilder::new(1)).await;
+    let node = scene.node();
+    let call = open_calls(&scene, "long", 1).await.remove(0);
+    node.signal(Signal::TERM);
+    node.wait_for_log("waiting for running responses").await;
+    Client::new(node.health()).get("/ready").await.unwrap().expect_status(200);
+    periods(&mut node.admin_client(), "").await;
+    scene.model.finish("long");
+    call.body.collect().await.unwrap();
+    assert!(node.wait_for_exit(TIMEOUT).await.success());
+    scene.cluster.start_nodes(..).await;
+    assert_eq!(scene.tokens_of(&call.key).await, call.tokens);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn second_signal_ends_the_wait_and_the_call_costs_no_minimum() {
     let scene = start(ClusterBuilder::new(1)).await;
     let node = scene.node();
