@@ -81,6 +81,10 @@ def denied():
     return [seen(lambda key, call=call: [call(key)], "shared") for call in (chat, message)]
 
 
+def crashed():
+    return seen(lambda key: [chat(key)], "crashed")
+
+
 def real():
     """The text of each case, and the tokens that the SDK has received."""
     model, options = "HuggingFaceTB/SmolLM2-135M-Instruct", {"temperature": 0, "max_tokens": 16}
@@ -101,4 +105,4 @@ def real():
     }
 
 
-print(json.dumps({"calls": calls, "parallel": parallel, "denied": denied, "real": real}[command]()))
+print(json.dumps({"calls": calls, "parallel": parallel, "denied": denied, "crashed": crashed, "real": real}[command]()))

@@ -9,6 +9,8 @@ use quorate_harness::files::repository_path;
 use quorate_harness::gateways::{Gateway, program_path};
 use quorate_harness::server::Server;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
 
 use super::providers::{LARGE, SMALL, WORDS};
 use super::scene::{MODEL_RESERVE, Scene, has_decided};
@@ -78,6 +80,37 @@ async fn sdks_report_a_used_up_budget_at_once_and_with_its_reason() {
         );
     }
     scene.expect_metric(r#"quorate_decision_seconds_count{door="ext_proc"}"#, 3).await;
+}
+
+/// Sends the headers of a response, and closes the connection. HTTP libraries do not promise to write them before an error.
+async fn crash_after_headers(listener: &TcpListener) {
+    let (mut stream, _) = listener.accept().await.unwrap();
+    let mut request = Vec::new();
+    while !String::from_utf8_lossy(&request).contains("colours") {
+        assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0);
+    }
+    stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 99\r\n\r\n").await.unwrap();
+    stream.shutdown().await.unwrap();
+    _ = stream.read_to_end(&mut request).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_tries_of_an_sdk_at_a_crashing_backend_cost_no_minimum() {
+    let mut scene = Scene::for_models(1_000_000, &json!({}), &[]).await;
+    let listener = TcpListener::bind((scene.cluster.spare_address(101), 8000)).await.unwrap();
+    scene.backend.address = listener.local_addr().unwrap();
+    let nodes = [scene.node().grpc()];
+    let envoy = Gateway::envoy(&scene.cluster, 1, "envoy-token-budget.yaml", &scene.backend, &nodes, &[]).await;
+    let crashes = tokio::time::timeout(DEADLINE, async {
+        for _ in 0..3 {
+            crash_after_headers(&listener).await;
+        }
+    });
+    let (seen, crashes) = tokio::join!(run("crashed", envoy.address), crashes);
+    assert!(crashes.is_ok() && seen.is_string(), "{seen}");
+    figure(&format!("after three tries the SDK says {seen}"));
+    // Ten tokens for the 39 bytes of each request.
+    assert_eq!(scene.tokens_of("crashed").await, 3 * 10);
 }
 
 #[tokio::test(flavor = "multi_thread")]
