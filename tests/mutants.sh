@@ -74,7 +74,7 @@ while ((compiled < wanted)); do
 done
 
 cat "$work"/results/quick-*/mutants.out/missed.txt >"$work/results/missed"
-try_missed model quorate-model leads_to_the_recorded_states random_histories_with_
+try_missed model quorate-model leads_to_the_recorded_states random_histories_with_ random_histories_of_
 try_missed slow quorate-limits "${slow[@]}"
 missed=$(wc -l <"$work/results/missed")
 echo "figure: of $compiled mutants, sampled from $total, the tests catch $((compiled - missed))"

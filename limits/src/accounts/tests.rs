@@ -2,6 +2,7 @@
 
 mod corruption;
 mod costs;
+mod debt;
 mod events;
 mod former_plans;
 mod keys;

@@ -202,6 +202,9 @@ fn events_are_bounded_and_the_largest_namespace_gives_way() {
     let kept = |events: &Events, namespace| events.span(&settings(), namespace).map(|cursor| cursor.number);
     (0..200).for_each(|_| events.add("one", &large));
     assert_eq!(kept(&events, "one"), [33, 200]);
+    let when_full = events.bytes();
+    events.add("one", &large);
+    assert_eq!(events.bytes(), when_full);
     (0..200).for_each(|_| ["two", "three"].iter().for_each(|namespace| events.add(namespace, &large)));
     assert!(events.bytes() <= EVENTS_BYTES_MAX && kept(&events, "one")[0] > 80);
     assert_eq!(kept(&events, "small"), [0, 1]);

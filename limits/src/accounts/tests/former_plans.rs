@@ -5,7 +5,7 @@ use super::terms::{FREE, PRO, deal, free, on_plan, pro};
 use super::*;
 use crate::base::level::INVOICES;
 
-fn shop_at_level(level: u32) -> World {
+pub(super) fn shop_at_level(level: u32) -> World {
     let mut policy = with_grace(86_400);
     policy.overrides[0].limits[0].limit = PRO;
     let mut world = World::new(vec![]);
@@ -144,4 +144,13 @@ fn trial_of_one_month_does_not_cover_the_one_before() {
     world.advance_to("2027-04-01T08:00:00Z").put_overrides(vec![deal(PRO, None)]);
     world.report_at("2027-03-31T20:00:00Z", on_plan("free", report("a", 5000)));
     assert_eq!(used_and_drawn(&world.last_ended()), [1000, 4010]);
+}
+
+#[test]
+fn report_from_before_a_downgrade_is_covered_at_level_5_too() {
+    let mut world = shop_at_level(INVOICES);
+    assert!(world.admits(&pro(10)));
+    assert!(world.advance_to("2027-03-30T13:00:00Z").admits(&free(10)));
+    world.report_at("2027-03-30T12:30:00Z", on_plan("pro", report("a", 20_000)));
+    assert_eq!(used_and_drawn(&world.row()), [20_020, 0]);
 }

@@ -206,3 +206,11 @@ fn adjustment_of_an_ended_period_hides_no_earlier_one_when_that_period_goes() {
     let page = world.machine.account(&policy_name("p"), &named("a")).unwrap();
     assert_eq!(page.adjustments.iter().map(|it| &*it.id).collect::<Vec<_>>(), ["march", "april"]);
 }
+
+#[test]
+fn missing_period_is_not_created_after_its_grace() {
+    let mut world = world(with_grace(3600));
+    assert!(world.advance_to("2027-04-01T00:30:00Z").admits(&tokens("a", 1)));
+    assert!(world.advance_to("2027-04-01T01:00:00Z").report_at(IN_MARCH, report("a", 5)));
+    assert_eq!((world.ended("a").len(), world.row().used), (0, 6));
+}

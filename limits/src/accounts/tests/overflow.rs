@@ -18,7 +18,7 @@ pub(super) fn on_plan(plan: &str, mut request: Request) -> Request {
     request
 }
 
-fn with_credit(amount: i64) -> World {
+pub(super) fn with_credit(amount: i64) -> World {
     let mut world = world(with_packs());
     world.grant("pack", ("a", "credit"), amount);
     world
@@ -293,4 +293,16 @@ fn event_of_a_balance_is_not_soft_once_its_override_has_expired() {
     let page = world.machine.events("test", None).unwrap();
     let of_credit = page.events().map(|(event, _)| event.period).filter(|period| &*period.name == "credit");
     assert_eq!(of_credit.map(|period| period.terms.unwrap().soft).collect::<Vec<_>>(), [false; 2]);
+}
+
+#[test]
+fn settlement_after_a_chargeback_draws_for_its_own_covered_use() {
+    let mut world = with_credit(10_000);
+    world.hold(1, &on_plan("pro", tokens("a", 1000)));
+    world.hold(2, &on_plan("free", tokens("a", 10)));
+    assert!(world.admits(&on_plan("pro", tokens("a", 0))));
+    world.grant("back", ("a", "month"), -4500);
+    world.settle_tokens(1, 1000);
+    world.settle_tokens(2, 0);
+    assert_eq!(world.split(), [500, 0, 500, 500, 0]);
 }

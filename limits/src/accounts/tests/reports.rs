@@ -182,6 +182,8 @@ fn full_share_refuses_only_the_top_ups_of_a_client_that_has_many() {
     };
     assert_eq!((0..100).position(|id| is_full(&mut world, &id.to_string(), "a")), Some(32));
     assert_eq!(["b", "new"].map(|client| is_full(&mut world, client, client)), [false, true]);
+    world.send(vec![Command::SetCountersMax(world.machine.state.counters.weight() * 9 / 10)]);
+    assert!(!is_full(&mut world, "once more", "b"), "all counters are only a little beyond their maximum");
     world.send(vec![Command::SetCountersMax(4)]);
     assert!(is_full(&mut world, "again", "b"), "all counters are far beyond their maximum");
 }
@@ -220,4 +222,15 @@ fn adjustment_of_a_deleted_client_has_no_name_even_if_that_returns() {
     world.grant("pay-2", ("a", "month"), 1);
     assert_eq!(world.trail(), [("pay-1".to_owned(), None), ("pay-2".to_owned(), Some("a".to_owned()))]);
     assert_eq!(world.advance(36 * DAY).trail().len(), 1);
+}
+
+#[test]
+fn account_pays_in_advance_for_the_other_counters_of_its_client() {
+    let weight = |limits| {
+        let mut world = world(billed(limits));
+        assert!(world.admits(&report("a", 1)));
+        world.machine.state.counters.weight()
+    };
+    let window = limit("burst", Algorithm::FixedWindow, 10, SECOND);
+    assert_eq!(weight(vec![monthly(), window]), weight(vec![monthly()]) + 1);
 }

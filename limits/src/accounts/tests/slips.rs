@@ -75,6 +75,7 @@ fn retired_limit_has_its_final_row_even_after_the_date_was_far_ahead() {
     world.set_date("2027-03-30T12:00:00Z");
     world.put(billed(vec![renamed(yearly())]));
     assert_eq!(world.advance_to("2027-10-01T00:00:00Z").ended("a"), ["01-01T00 09-01T00 700/0 final"]);
+    assert_eq!(world.last_ended().end, Date::parse("2027-09-01T00:01:00Z"), "the date has not been there yet");
 }
 
 #[test]
@@ -369,4 +370,23 @@ fn restored_reservation_is_refunded_if_its_policy_says_so() {
         world.restore_at(&world.bytes(), "2027-03-30T13:00:00Z");
         assert_eq!(world.advance(100 * SECOND).open("a"), [(7, 0)]);
     }
+}
+
+#[test]
+fn retired_period_is_not_ended_before_its_time_is_over() {
+    let mut world = world(billed(vec![yearly()]));
+    assert!(world.advance(SECOND / 2).admits(&tokens("a", 700)));
+    world.put(billed(vec![renamed(yearly())]));
+    assert_eq!(world.advance(36 * DAY).last_ended().end, Date::parse("2027-05-04T12:01:00Z"));
+}
+
+#[test]
+fn accounts_outlast_the_period_that_a_closing_has_cut() {
+    let mut world = world(billed(vec![yearly()]));
+    assert!(world.admits(&tokens("a", 700)));
+    world.put(billed(vec![renamed(yearly())]));
+    world.advance(36 * DAY).put(billed(vec![yearly()]));
+    assert!(world.admits(&tokens("a", 1)));
+    world.put(plain(vec![yearly()]));
+    assert_eq!(world.advance(200 * DAY).open("a"), [(1, 0)]);
 }

@@ -510,3 +510,40 @@ fn denial_gives_a_running_counter_its_accounts_if_there_is_room() {
         assert_eq!(listed, rows);
     }
 }
+
+#[test]
+fn override_for_one_client_visits_no_other_account() {
+    let mut world = world(billed(vec![monthly()]));
+    assert!((0..300).all(|id| world.admits(&tokens(&id.to_string(), 1))));
+    world.put_overrides(vec![deal(PRO, None)]);
+    assert!(!world.machine.state.terms_pass.is_running());
+}
+
+#[test]
+fn charges_beyond_32_stints_count_under_the_lowest_plan_first() {
+    let mut world = world(price_list(true));
+    for (number, plan) in (0..34).zip([pro, free].into_iter().cycle()) {
+        world.hold(number, &plan(1));
+    }
+    assert!(world.admits(&pro(3000)) && world.admits(&free(500)));
+    assert_eq!(world.row().limit, 3534);
+}
+
+#[test]
+fn grant_is_refused_if_javascript_could_not_read_the_allowance() {
+    const LIMIT: u64 = 10_000_000_000_000;
+    let mut world = world(billed(vec![Limit { limit: LIMIT, ..monthly() }]));
+    let too_much = ((1 << 53) - LIMIT).cast_signed();
+    assert_eq!(world.adjust("g", ("a", "month"), AccountChange::Grant(too_much)), AccountOutcome::OutOfBounds);
+    world.grant("g", ("a", "month"), too_much - 1);
+}
+
+#[test]
+fn denial_changes_no_plan_of_a_client_that_it_only_reports_for() {
+    let mut world = world(price_list(false));
+    assert!(world.admits(&pro(1)));
+    let mut both = tokens("b", PRO);
+    both.descriptors.extend(on_plan("free", report("a", 1)).descriptors);
+    assert!(!world.admits(&both));
+    assert_eq!(world.row().plan_limit(), PRO);
+}
