@@ -157,7 +157,8 @@ impl Ledger {
         let trial = customer.deal.filter(|deal| start < deal.expires && deal.expires <= self.now);
         self.months.entry(key).or_insert_with(|| {
             let mut month = Month::default();
-            if let Some(trial) = trial.filter(|trial| trial.limit > allowance) {
+            // An ended month may get another plan than today's.
+            if let Some(trial) = trial.filter(|trial| trial.limit > allowance || key.end <= self.now) {
                 month.note_plan(start, trial.limit);
                 month.note_plan(trial.expires, allowance);
             }
@@ -165,14 +166,14 @@ impl Ledger {
         })
     }
 
-    /// Credit pays for the oldest use first, so a balance's debt goes to the months that drew last. `can_change` excludes those
-    /// that were invoiced.
-    pub fn divide_debt(&mut self, balance: RowKey, mut debt: i64, can_change: impl Fn(RowKey) -> bool) {
+    /// Credit pays for the oldest use first, so a balance's debt goes to the months that drew last. A month that was final keeps
+    /// its part.
+    pub fn divide_debt(&mut self, balance: RowKey, mut debt: i64, is_final: impl Fn(RowKey) -> bool) {
         let drawing = Some(self.month_key(balance.org, None)).filter(|_| balance.name == self.offer.packs);
         let mut months: Vec<_> = self.months.iter_mut().filter(|(key, _)| key.org == balance.org).collect();
         months.sort_by_key(|(key, _)| (Some(**key) == drawing, key.end, key.name != MONTHLY_NAMES[0]));
         for (key, month) in months.into_iter().rev() {
-            if can_change(*key) {
+            if !is_final(*key) || month.has_just_settled {
                 month.overdrawn.insert(balance.name, debt.min(month.paid_by(balance.name)));
             }
             debt = (debt - month.overdrawn.get(balance.name).unwrap_or(&0)).max(0);
@@ -244,7 +245,9 @@ impl Ledger {
         customer.is_established |= amount > 0;
         customer.needs_account =
             customer.plan_at(date) != PLANS[0] && customer.deal.is_none_or(|deal| deal.expires <= date);
-        self.months.get_mut(&held.month).unwrap().serve(amount);
+        let month = self.months.get_mut(&held.month).unwrap();
+        month.serve(amount);
+        month.has_just_settled = true;
     }
 
     /// Makes a customer a new one.

@@ -65,6 +65,9 @@ impl Year {
             self.audit_credit(org);
             self.audit_debt(org, &before);
         }
+        for month in self.ledger.months.values_mut() {
+            month.has_just_settled = false;
+        }
         let change = difference(&before, &self.rows, self.ledger.invoiced_until);
         self.findings.require(Sentence::CompleteNeverChanges, change.is_none(), || change.unwrap());
         if let Some(statement) = statement {
@@ -123,14 +126,12 @@ impl Year {
 
     fn audit_debt(&mut self, org: Org, before: &Rows) {
         let Self { ledger, findings, rows, .. } = self;
-        let can_change = |key: RowKey| {
-            rows.get(&key).is_some_and(|row| !row.is_final || before.get(&key).is_none_or(|it| it.drawn != row.drawn))
-        };
+        let is_final = |key: RowKey| rows.get(&key).is_none_or(|row| row.is_final);
         for name in PACKS_NAMES {
             let key = RowKey { org, end: NEVER, name };
             let figures = |rows: &Rows| rows.get(&key).map(|row| (row.used, row.granted));
             if let Some(balance) = rows.get(&key).filter(|_| figures(rows) != figures(before)) {
-                ledger.divide_debt(key, balance.overage, can_change);
+                ledger.divide_debt(key, balance.overage, is_final);
             }
         }
         let own = || rows.iter().filter(|(key, _)| key.org == org);
