@@ -38,7 +38,7 @@ fn unused_accounts(
     let terms = terms_source(state, policy)?;
     let is_unused = |account: &Account, book: &Book| {
         let was_reserved = |period| ended.contains(&PeriodAddress { policy, account: account.id, period });
-        account.is_unused(book, state.account_clock(), was_reserved) && !terms.needs_keys(account, book)
+        account.is_unused(book, state.account_clock(), was_reserved)
     };
     let (account, book) = load(state, policy, address.account)?;
     if !is_unused(&account, book) || account.period(address.period).is_none() {
@@ -51,14 +51,19 @@ fn unused_accounts(
         let identity = CounterIdentity::of_book(&state.settings.secret, &row.policy.name, other);
         load(state, policy, identity.with(&values?))
     };
-    let mut ids = vec![account.id];
+    let mut accounts = Vec::new();
     let books =
         row.books.kept(state.now).filter(|other| other.number != book.number && other.keys.len() == book.keys.len());
     for (other, its_book) in books.filter_map(account_in) {
         if !is_unused(&other, its_book) {
             return None;
         }
-        ids.push(other.id);
+        accounts.push((other, its_book));
     }
-    Some(ids)
+    accounts.push((account, book));
+    // A retired account may have keys that its client has replaced since.
+    let latest = accounts.iter().map(|(account, _)| account.keys_revision()).max()?;
+    let is_needed =
+        accounts.iter().any(|(account, book)| account.keys_revision() == latest && terms.needs_keys(account, book));
+    (!is_needed).then(|| accounts.iter().map(|(account, _)| account.id).collect())
 }

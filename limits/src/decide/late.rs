@@ -89,11 +89,19 @@ impl DecisionContext<'_> {
         if !self.level.remembers_former_plans() {
             return Some(plan_of(self.older_keys(charge, open)?)?.min(tally.highest_charged_plan()));
         }
-        let former = tally.former_plan_at(charge.time()?.seconds(), self.account_clock().reached());
+        let time = charge.time()?.seconds();
+        let former = tally.former_plan_at(time, self.account_clock().reached());
         let known = tally.keys(open.account.keys());
         // What the period's own keys select today may have begun after the period, as a deal for this client does.
         let is_due_to_report = |limit: &u64| Some(*limit) > plan_of(known.cloned().unwrap_or_default());
-        former.max(other_keys(charge, known).and_then(plan_of).filter(is_due_to_report))
+        let Some(other) = other_keys(charge, known) else { return former };
+        let trial_of = |keys: Option<&AccountKeys>| {
+            let expired = self.terms_source(row).expired_plans(open.book, &open.account.client_values(), keys, time);
+            expired.iter().map(|plan| plan.limit).max()
+        };
+        // The period knows better when a trial for its own keys began.
+        let trial = trial_of(Some(&other)).filter(|limit| Some(*limit) > trial_of(known));
+        former.max(trial).max(plan_of(other).filter(is_due_to_report))
     }
 }
 

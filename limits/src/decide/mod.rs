@@ -3,6 +3,7 @@
 mod accounts;
 mod demand;
 mod denials;
+mod expired_plans;
 mod expiring;
 mod hits;
 mod late;

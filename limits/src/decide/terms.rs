@@ -10,7 +10,7 @@ use crate::policy::long_value;
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Limit, Policy};
 use crate::tables::accounts::cover::PeriodPlan;
-use crate::tables::accounts::{Account, AccountClock, Book, ExpiredPlan, PeriodId};
+use crate::tables::accounts::{Account, AccountClock, Book};
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyRow;
 
@@ -108,7 +108,7 @@ impl TermsSource<'_> {
         self.best_override(&entries_of(book, client, keys)).map_or(Overridden::None, |(_, overridden)| overridden)
     }
 
-    fn best_override(&self, entries: &[KeyValue]) -> Option<(Specificity, Overridden)> {
+    pub(super) fn best_override(&self, entries: &[KeyValue]) -> Option<(Specificity, Overridden)> {
         let inline = best_inline(&self.row.policy, entries, self.level);
         let has_objects = self.overrides.revision_of(self.row) > 0;
         let object = has_objects.then(|| self.overrides.best(self.row, entries, self.after, self.level)).flatten();
@@ -117,33 +117,9 @@ impl TermsSource<'_> {
             None => inline.map(|(rank, index)| (rank, Overridden::Inline(index))),
         }
     }
-
-    /// Tells a period that has just been created about the trials that ended before its first request.
-    #[inline]
-    pub fn add_expired_plans(&self, account: &mut Account, period: PeriodId, book: &Book) {
-        if self.overrides.has_expired_ones() && self.level.remembers_former_plans() && book.calendar.is_some() {
-            account.add_expired_plans(period, self.expired_plans(account, period, book));
-        }
-    }
-
-    /// Those that expired after the start of the period, unless the client's present override outranks them.
-    fn expired_plans(&self, account: &Account, period: PeriodId, book: &Book) -> Vec<ExpiredPlan> {
-        let Some(tally) = account.period(period) else { return Vec::new() };
-        let client = account.client_values();
-        let keys = tally.keys(account.keys()).cloned().unwrap_or_default();
-        let entries = entries_of(book, &client, &keys);
-        let expired = self.overrides.expired_after(self.row, &entries, Date::from_seconds(tally.start()), self.level);
-        expired
-            .filter(|expired| self.best_override(&entries).is_none_or(|(present, _)| expired.rank >= present))
-            .filter_map(|expired| {
-                let limit = expired.plan.stated().iter().find(|limit| *limit.name == *book.name)?;
-                Some(ExpiredPlan { until: expired.expiry.seconds(), limit: limit.limit })
-            })
-            .collect()
-    }
 }
 
-fn entries_of(book: &Book, client: &ClientValues, keys: &AccountKeys) -> SmallVec<[KeyValue; 4]> {
+pub(super) fn entries_of(book: &Book, client: &ClientValues, keys: &AccountKeys) -> SmallVec<[KeyValue; 4]> {
     // The keys come first, because they have the whole address where the client has its network.
     let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.matched()));
     entries.map(|(key, value)| (key.into(), value.into())).collect()

@@ -1,7 +1,7 @@
 //! Which plan covers a report with a time. Free has 1,000 a month, pro has 100,000, and a balance pays the rest.
 
 use super::late::{at, with_grace};
-use super::terms::{FREE, PRO, deal, free, on_plan, pro};
+use super::terms::{FREE, PRO, deal, exact, free, on_plan, pro};
 use super::*;
 use crate::base::level::INVOICES;
 
@@ -70,7 +70,9 @@ fn trial_until_the_end_of_a_month_covers_a_first_report_for_that_month_and_none_
 fn trial_is_found_among_many_that_expire_with_it_and_covers_no_other_client() {
     let of_client = |client: String| {
         let QuotaOverride { expires_at, limits, .. } = deal(PRO, Some("2027-03-30T18:00:00Z"));
-        QuotaOverride { expires_at, limits, ..crate::testing::quota_override(&client, "p", PRO) }
+        let mut trial = QuotaOverride { expires_at, limits, ..crate::testing::quota_override(&client, "p", PRO) };
+        trial.matches[0].value = ValueMatch::In(vec![client.clone(), format!("{client}-staging")]);
+        trial
     };
     let mut world = shop_at_level(LATEST);
     world.put_overrides((0..1000).map(|number| of_client(number.to_string())).collect());
@@ -87,11 +89,43 @@ fn trial_is_found_among_many_that_expire_with_it_and_covers_no_other_client() {
 
 #[test]
 fn expired_trial_covers_nothing_that_a_revocation_has_outranked() {
-    let revocation = QuotaOverride { name: policy_name("revoked"), priority: 1, ..deal(0, None) };
+    for (expiry, expected) in [(None, [0, 20_000]), (Some("2027-03-30T18:00:00Z"), [1000, 19_000])] {
+        let revocation = QuotaOverride { name: policy_name("revoked"), priority: 1, ..deal(0, expiry) };
+        let mut world = shop_at_level(LATEST);
+        world.put_overrides(vec![deal(PRO, Some("2027-03-30T18:00:00Z")), revocation]);
+        world.advance_to("2027-03-30T18:01:00Z").report_at("2027-03-30T17:55:00Z", report("a", 20_000));
+        assert_eq!(used_and_drawn(&world.row()), expected);
+    }
+}
+
+/// A shop in which a trial with this further condition has just expired.
+fn after_trial_with(condition: KeyMatch) -> World {
+    let mut trial = deal(PRO, Some("2027-03-30T18:00:00Z"));
+    trial.matches.push(condition);
     let mut world = shop_at_level(LATEST);
-    world.put_overrides(vec![deal(PRO, Some("2027-03-30T18:00:00Z")), revocation]);
-    world.advance_to("2027-03-30T18:01:00Z").report_at("2027-03-30T17:55:00Z", report("a", 20_000));
-    assert_eq!(used_and_drawn(&world.row()), [0, 20_000]);
+    world.put_overrides(vec![trial]);
+    world.advance_to("2027-03-30T18:01:00Z");
+    world
+}
+
+#[test]
+fn expired_trial_covers_a_report_with_its_keys_after_the_client_has_changed_them() {
+    let mut world = after_trial_with(exact("plan", "free"));
+    assert!(world.admits(&on_plan("starter", tokens("a", 1))));
+    world.report_at("2027-03-30T17:55:00Z", on_plan("free", report("a", 20_000)));
+    assert_eq!(used_and_drawn(&world.row()), [20_001, 0]);
+}
+
+#[test]
+fn expired_trial_covers_nobody_whom_it_may_have_excluded() {
+    for (key, expected) in [("plan", [20_000, 0]), ("region", [1000, 19_000])] {
+        let value = ValueMatch::Not(Box::new(ValueMatch::Exact("eu".to_owned())));
+        let mut world = after_trial_with(KeyMatch { key: key.to_owned(), value });
+        let mut in_europe = report("a", 20_000);
+        in_europe.descriptors[0].entries.push(("region".into(), "eu".into()));
+        world.report_at("2027-03-30T17:55:00Z", in_europe);
+        assert_eq!(used_and_drawn(&world.row()), expected, "{key}");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A new client whose reservations all settle to 0 leaves no account.
 
-use super::overflow::with_packs;
+use super::overflow::{on_plan, with_packs};
 use super::*;
 use crate::base::level::INVOICES;
 
@@ -73,4 +73,17 @@ fn refunded_reservation_keeps_its_account_while_it_can_be_settled() {
     world.hold(1, &tokens("a", 200));
     assert_eq!(world.advance(11 * SECOND).open("a"), [(0, 0), (0, 0)]);
     assert_eq!(world.advance(60 * SECOND).open("a"), []);
+}
+
+#[test]
+fn former_plan_in_a_retired_account_keeps_no_client() {
+    let mut policy = with_packs();
+    let mut world = world(policy.clone());
+    world.hold(1, &on_plan("pro", tokens("a", 200)));
+    "other".clone_into(&mut policy.limits[0].name);
+    "other".clone_into(&mut policy.overrides[0].limits[0].name);
+    world.put(policy);
+    assert!(world.admits(&on_plan("free", tokens("a", 0))));
+    world.settle_tokens(1, 0);
+    assert_eq!(world.open("a"), []);
 }

@@ -17,12 +17,15 @@ use crate::tables::policy_table::PolicyRow;
 
 /// How many overrides a lookup reads under one hash, the latest expiry first.
 const READ_MAX: usize = 64;
+/// Longer lists are not indexed, because the memory of an expired override's index counts against no bound.
+const LIST_MAX: usize = 16;
 
-/// An override is listed under each of its exact conditions, or else under its policy alone.
+/// An override is listed under each exact value of its conditions, or else under its policy alone.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ExpiredIndex(OrdSet<(u64, Date, OverrideId)>);
 
 pub(crate) struct ExpiredOverride<'a> {
+    pub id: OverrideId,
     pub rank: Specificity,
     pub expiry: Date,
     pub plan: PlanRef<'a>,
@@ -36,9 +39,13 @@ impl ExpiredIndex {
     /// Adds an override, or removes it.
     pub fn index(&mut self, policy: PolicyKey, id: OverrideId, definition: &QuotaOverride, is_added: bool) {
         let Some(expiry) = definition.expires_at else { return };
-        let exact = definition.matches.iter().filter_map(|condition| match &condition.value {
-            ValueMatch::Exact(value) => Some(hash_of(policy, Some((&condition.key, value)))),
-            _ => None,
+        let exact = definition.matches.iter().flat_map(|condition| {
+            let values = match &condition.value {
+                ValueMatch::Exact(value) => std::slice::from_ref(value),
+                ValueMatch::In(values) if values.len() <= LIST_MAX => values,
+                _ => &[],
+            };
+            values.iter().map(|value| hash_of(policy, Some((&condition.key, value))))
         });
         let mut hashes: Vec<_> = exact.collect();
         if hashes.is_empty() {
@@ -80,7 +87,7 @@ impl OverrideTable {
             let entry = self.entries.prepared(id).filter(|it| self.has_ended(it) && it.is_of(&row.policy.name))?;
             let expiry = entry.expires_at().filter(|expiry| *expiry > after)?;
             let rank = entry.specificity(entries, level)?;
-            Some(ExpiredOverride { rank, expiry, plan: self.plans.get(row, entry)? })
+            Some(ExpiredOverride { id, rank, expiry, plan: self.plans.get(row, entry)? })
         })
     }
 }

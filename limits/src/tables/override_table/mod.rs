@@ -24,6 +24,7 @@ use self::calendars::Calendars;
 pub(crate) use self::change::Moment;
 use self::entry::{EntryByName, PreparedEntry};
 use self::expired::ExpiredIndex;
+pub(crate) use self::expired::ExpiredOverride;
 use self::facts::Facts;
 use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};

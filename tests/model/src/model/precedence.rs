@@ -152,14 +152,28 @@ impl Model {
     pub(super) fn trials(&self, book: &Book, client: &[String], keys: Option<&Keys>, start: u64) -> Vec<Trial> {
         let policy = &self.policies[&book.policy];
         let value_of = |key: &str| value_in(book, client, keys, key);
-        let present = self.winner(policy, None, value_of).map(|(rank, _)| rank);
-        let trial = |object: &Object| {
+        let is_known = |key: &str| value_of(key).is_some() || (keys.is_some() && self.tests(policy, key));
+        let rank_of = |object: &Object| {
             let expiry = object.definition.expires_at.filter(|expiry| *expiry > Date::from_seconds(start))?;
-            Candidate::of(object).rank(value_of).filter(|rank| Some(*rank) >= present)?;
-            let limit = applied(&object.definition, policy)?.into_iter().find(|limit| limit.name == book.name)?;
-            Some(Trial { limit: limit.limit, expiry: expiry.seconds() })
+            let rank = Candidate::of(object).rank(value_of)?;
+            let limits = applied(&object.definition, policy)?;
+            object.definition.matches.iter().all(|it| is_known(&it.key)).then_some((rank, expiry, limits))
         };
-        self.expired_objects_of(policy).filter_map(trial).collect()
+        let matching: Vec<_> = self.expired_objects_of(policy).filter_map(rank_of).collect();
+        let trial = |(rank, expiry, limits): &(Rank, Date, Vec<Limit>)| {
+            let beats_present = self.winner(policy, None, value_of).is_none_or(|(present, it)| match it.overridden {
+                Overridden::Inline(_) => *rank > present,
+                _ => *rank >= present,
+            });
+            let has_led = matching.iter().all(|(other, until, _)| other <= rank || until < expiry);
+            let limit = limits.iter().find(|limit| limit.name == book.name)?;
+            (beats_present && has_led).then_some(Trial { limit: limit.limit, expiry: expiry.seconds() })
+        };
+        matching.iter().filter_map(trial).collect()
+    }
+
+    fn tests(&self, policy: &Policy, key: &str) -> bool {
+        self.candidates(policy).flat_map(|it| it.matches).any(|condition| condition.key == key)
     }
 
     /// The override that a client gets with these keys, also if its limit is retired.

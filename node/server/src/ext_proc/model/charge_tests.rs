@@ -189,7 +189,7 @@ fn later_report_replaces_the_input_and_the_output_that_it_has() {
 
 #[test]
 fn call_that_only_stores_something_is_free() {
-    for path in ["/v1beta/fileSearchStores", "/v1beta/fileSearchStores/a:uploadToFileSearchStore", "/v1/threads"] {
+    for path in ["/v1beta/fileSearchStores", "/v1/threads"] {
         assert_eq!(Case { path, ..PLAIN }.costs(r#"{"name":"a"}"#), [MINIMUM, 0], "{path}");
     }
 }

@@ -253,9 +253,16 @@ pub(super) mod level_6 {
     ];
 
     /// Gemini's file search, and the Assistants API.
-    pub const FREE_PATHS: &[&str] = &["/fileSearchStores", ":uploadToFileSearchStore", "/assistants", "/threads"];
-    pub const REALTIME_PATHS: &[&str] =
-        &["/realtime/calls", "/realtime/client_secrets", "/realtime/sessions", "/realtime/transcription_sessions"];
+    pub const FREE_PATHS: &[&str] = &["/fileSearchStores", "/assistants", "/threads"];
+    pub const REALTIME_PATHS: &[&str] = &[
+        "/realtime",
+        "/realtimeapi/sessions",
+        "/v1alpha/auth_tokens",
+        "/realtime/calls",
+        "/realtime/client_secrets",
+        "/realtime/sessions",
+        "/realtime/transcription_sessions",
+    ];
 
     pub const MODELS: &[&str] = &["/model_id"];
     /// Of watsonx and Titan.

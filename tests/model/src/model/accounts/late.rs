@@ -39,12 +39,15 @@ impl Account {
         let named = line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).filter(|keys| !keys.is_empty());
         let keys = named.and_then(|named| bounded(known.clone().into_iter().flatten().chain(keys_of(named)).collect()));
         let other = keys.filter(|keys| Some(keys) != known.as_ref());
+        let trial_of = |keys| model.trials(&self.book, &self.client, keys, time).iter().map(|it| it.limit).max();
+        let of_trial =
+            other.as_ref().and_then(|keys| trial_of(Some(keys))).filter(|it| Some(*it) > trial_of(known.as_ref()));
         let limit_of = |keys: Keys| model.select(&self.book, &self.client, Some(&keys)).map(|it| it.limit.limit);
         // A deal that the client has today, whatever it names, says nothing about that time.
         let of_keys =
             other.and_then(limit_of).filter(|limit| Some(*limit) > limit_of(known.clone().unwrap_or_default()));
         let of_time = period.former_plans.highest_at(time, model.reached);
-        of_keys.max(of_time).filter(|limit| *limit > period.amounts.plan.limit)
+        of_keys.max(of_trial).max(of_time).filter(|limit| *limit > period.amounts.plan.limit)
     }
 
     /// A new period owes its client the trials that have ended since its start.

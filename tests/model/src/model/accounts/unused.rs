@@ -9,11 +9,15 @@ use crate::model::Model;
 
 impl Account {
     /// Forgetting a client must not cost it its plan.
-    fn is_unused(&self, model: &Model) -> bool {
+    fn needs_keys(&self, model: &Model) -> bool {
         let [with_keys, without] =
             [self.keys.as_ref(), None].map(|keys| model.override_for(&self.book, &self.client, keys));
+        with_keys != without
+    }
+
+    fn is_unused(&self) -> bool {
         let is_empty = |period: &Period| period.amounts.used + period.drawn() == 0 && !period.amounts.can_be_settled;
-        !self.is_established && with_keys == without && self.periods.iter().all(is_empty)
+        !self.is_established && self.periods.iter().all(is_empty)
     }
 
     fn has_client_of(&self, other: &Self) -> bool {
@@ -42,7 +46,9 @@ impl Accounts {
                 continue;
             };
             let of_client = self.all.iter().filter(|(id, it)| exists(**id, it) && it.has_client_of(own));
-            if !of_client.clone().all(|(_, account)| account.is_unused(model)) {
+            let latest = of_client.clone().map(|(_, account)| account.keys_revision).max();
+            let has_plan = of_client.clone().any(|(_, it)| Some(it.keys_revision) == latest && it.needs_keys(model));
+            if has_plan || !of_client.clone().all(|(_, account)| account.is_unused()) {
                 continue;
             }
             for id in of_client.map(|(id, _)| *id).collect::<Vec<_>>() {
