@@ -261,7 +261,10 @@ impl Accounts {
         let has_account = |charge: &Charge| charge.counters.iter().any(|id| self.account(*id).is_some());
         let mut own = charges.iter().filter(|charge| charge.policy == policy && !charge.counters.is_empty());
         let is_new = own.any(|charge| !has_account(charge));
-        let is_billed = |line: &Line| line.charge.is_report() && line.amount > 0 && self.account(line.key.1).is_some();
+        // The amount of an overflow goes to its allowance.
+        let is_billed = |line: &Line| {
+            line.charge.is_report() && line.amount > 0 && !line.is_credit() && self.account(line.key.1).is_some()
+        };
         let lines = self.lines(model, charges);
         let may_refuse = !lines.iter().any(is_billed) || lines.iter().any(|it| it.key.0 == policy && it.has_accounts);
         let is_right = is_new && may_refuse && model.is_memory_short;
