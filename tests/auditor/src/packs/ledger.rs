@@ -173,7 +173,7 @@ impl Ledger {
         let mut months: Vec<_> = self.months.iter_mut().filter(|(key, _)| key.org == balance.org).collect();
         months.sort_by_key(|(key, _)| (Some(**key) == drawing, key.end, key.name != MONTHLY_NAMES[0]));
         for (key, month) in months.into_iter().rev() {
-            if !is_final(*key) || month.has_just_settled {
+            if !is_final(*key) || month.was_open_at_settlement {
                 month.overdrawn.insert(balance.name, debt.min(month.paid_by(balance.name)));
             }
             debt = (debt - month.overdrawn.get(balance.name).unwrap_or(&0)).max(0);
@@ -240,14 +240,16 @@ impl Ledger {
 
     /// Ends the reservation with this index at `date`. It has used `amount`.
     pub fn settle(&mut self, index: usize, amount: i64, date: Date) {
+        let is_open = |key: &RowKey| date < self.closing(key.name, key.end) || self.reserved(*key) > 0;
+        for key in self.months.keys().copied().filter(is_open).collect::<Vec<_>>() {
+            self.months.get_mut(&key).unwrap().was_open_at_settlement = true;
+        }
         let held = self.reservations.remove(index);
         let customer = self.customer(held.month.org);
         customer.is_established |= amount > 0;
         customer.needs_account =
             customer.plan_at(date) != PLANS[0] && customer.deal.is_none_or(|deal| deal.expires <= date);
-        let month = self.months.get_mut(&held.month).unwrap();
-        month.serve(amount);
-        month.has_just_settled = true;
+        self.months.get_mut(&held.month).unwrap().serve(amount);
     }
 
     /// Makes a customer a new one.
@@ -265,6 +267,13 @@ impl Ledger {
                 self.note_plan(org, expiry.max(running_from));
             }
         }
+        while self.month_end <= date {
+            for promises in self.promises.values_mut() {
+                promises.closings.insert(self.month_end, self.month_end + promises.grace);
+            }
+            self.month_start = self.month_end;
+            self.month_end = self.offer.cycle.month_end(self.month_end);
+        }
         let due = |(_, held): &(usize, &Reservation)| held.expires <= date;
         while let Some((index, held)) = self.reservations.iter().enumerate().filter(due).min_by_key(|it| it.1.expires) {
             self.settle(
@@ -272,13 +281,6 @@ impl Ledger {
                 if self.offer.refunds_expired { 0 } else { held.amount },
                 held.expires.max(running_from),
             );
-        }
-        while self.month_end <= date {
-            for promises in self.promises.values_mut() {
-                promises.closings.insert(self.month_end, self.month_end + promises.grace);
-            }
-            self.month_start = self.month_end;
-            self.month_end = self.offer.cycle.month_end(self.month_end);
         }
         self.now = date;
     }

@@ -35,8 +35,8 @@ pub struct Month {
     plans: Vec<PlanChange>,
     /// The oldest first.
     payments: Vec<Payment>,
-    /// Whether one of its reservations has ended since the last audit, which may have made it final.
-    pub has_just_settled: bool,
+    /// Whether it was not final when a reservation ended since the last audit. It may be final now.
+    pub was_open_at_settlement: bool,
     /// For each balance, the part of its payments for which it had no credit.
     pub overdrawn: BTreeMap<Name, i64>,
 }

@@ -66,7 +66,7 @@ impl Year {
             self.audit_debt(org, &before);
         }
         for month in self.ledger.months.values_mut() {
-            month.has_just_settled = false;
+            month.was_open_at_settlement = false;
         }
         let change = difference(&before, &self.rows, self.ledger.invoiced_until);
         self.findings.require(Sentence::CompleteNeverChanges, change.is_none(), || change.unwrap());
