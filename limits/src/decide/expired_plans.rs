@@ -9,7 +9,7 @@ use crate::tables::accounts::{Account, Book, ExpiredPlan, PeriodId};
 use crate::tables::override_table::ExpiredOverride;
 
 impl TermsSource<'_> {
-    /// Tells a period that has just been created about the trials that ended before its first request.
+    /// Gives a new period the plans of the trials that ended before its first request.
     #[inline]
     pub fn add_expired_plans(&self, account: &mut Account, period: PeriodId, book: &Book) {
         if self.overrides.has_expired_ones()
