@@ -90,7 +90,13 @@ impl ReplicatedState {
         }
         self.overrides.raise(level);
         if level > self.level {
+            let had_history = self.level.remembers_former_plans();
             self.level = level;
+            if !had_history {
+                // Nothing is known of the time before, as if all policies were new.
+                let (overrides, moment) = self.overrides_now();
+                overrides.keep_replaced_policies(&PolicyTable::default(), moment);
+            }
             if let Ok(locks) = Locks::from_stored(self.locks.to_stored(), level, self.locks.pause()) {
                 self.locks = locks;
             }
@@ -115,9 +121,10 @@ impl ReplicatedState {
 
     /// The overrides, and what they need to know when they change.
     pub fn overrides_now(&mut self) -> (&mut OverrideTable, Moment<'_>) {
+        let reached = self.account_clock().reached();
         (
             &mut self.overrides,
-            Moment { policies: &self.table, now: self.now, date: self.date.at(self.now), level: self.level },
+            Moment { policies: &self.table, now: self.now, date: self.date.at(self.now), reached, level: self.level },
         )
     }
 

@@ -9,7 +9,7 @@ use super::debt::divide_debt_with;
 use super::draft::{Draft, PeriodAddress};
 use super::siblings::sibling;
 use super::unused::remove_unused;
-use super::{load, terms_source, update_terms};
+use super::{load, update_terms};
 use crate::base::time::ClusterTime;
 use crate::decide::Novelty;
 use crate::log::accounts::GivenBack;
@@ -221,14 +221,10 @@ pub(crate) fn settle_earlier(
     }
     account.enter(account.estimate_period(calendar, clock), false, calendar, book, clock);
     update_terms(state, charge.policy, &mut account, book)?;
-    let period = account.newest_id();
-    if has_ended {
-        terms_source(state, charge.policy)?.add_expired_plans(&mut account, period, book);
-    }
     let mut draft = Draft::new(state, charge.policy, account, book)
         .with_novelty(if has_ended { Novelty::Period } else { Novelty::None })
         .with_payer(book.payer_of_reservation(charge.revision));
-    let result = draft.edit_period(period, |period| period.settle_inherited(difference))?;
+    let result = draft.edit_period(draft.account().newest_id(), |period| period.settle_inherited(difference))?;
     draft.finish().commit(state);
     Some(result)
 }

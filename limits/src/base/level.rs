@@ -592,7 +592,12 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
-    /// A report with a time is covered by the plan that its period had then, or that its keys select. Before, only keys from before
+    /// Another policy's full share refuses no report of a client with any account. Before, the report had to charge that account.
+    pub const fn spares_reports_after_renames(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
+    /// A report with a time is covered by the plan that its client had then, or that its keys select. Before, only keys from before
     /// the account's present ones counted, up to the highest plan that was charged.
     #[inline]
     pub const fn remembers_former_plans(self) -> bool {

@@ -59,7 +59,6 @@ impl DecisionContext<'_> {
         let bounds =
             (bounds.end >= room.end).then_some(Bounds { start: bounds.start.max(room.start), end: room.end })?;
         let id = open.account.add_previous(bounds, time.seconds(), terms, book, clock)?;
-        source.add_expired_plans(&mut open.account, id, book);
         if !open.novelty.is_new_account() && open.novelty != Novelty::End {
             open.novelty = Novelty::Period;
         }
@@ -72,8 +71,9 @@ impl DecisionContext<'_> {
         charge.terms()?.keys.as_ref()?.merged_with(present).filter(|keys| keys != present)
     }
 
-    /// The limit of another plan that may cover a report in this period: the one that the period had at the report's time, or the one
-    /// that the report's keys select, whichever is higher. Use from before a downgrade is no overage because it arrives after it.
+    /// The limit of another plan that may cover a report in this period: the one that the period had at the report's time, the one
+    /// that a request with its keys would have got then, or the one that they select now, whichever is highest.
+    /// Use from before a downgrade is no overage because it arrives after it.
     pub(super) fn plan_at_time(
         &self,
         row: &PolicyRow,
@@ -90,18 +90,20 @@ impl DecisionContext<'_> {
             return Some(plan_of(self.older_keys(charge, open)?)?.min(tally.highest_charged_plan()));
         }
         let time = charge.time()?.seconds();
-        let former = tally.former_plan_at(time, self.account_clock().reached());
+        let reached = self.account_clock().reached();
+        let former = tally.former_plan_at(time, reached);
         let known = tally.keys(open.account.keys());
         // What the period's own keys select today may have begun after the period, as a deal for this client does.
         let is_due_to_report = |limit: &u64| Some(*limit) > plan_of(known.cloned().unwrap_or_default());
-        let Some(other) = other_keys(charge, known) else { return former };
-        let trial_of = |keys: Option<&AccountKeys>| {
-            let expired = self.terms_source(row).expired_plans(open.book, &open.account.client_values(), keys, time);
-            expired.iter().map(|plan| plan.limit).max()
-        };
-        // The period knows better when a trial for its own keys began.
-        let trial = trial_of(Some(&other)).filter(|limit| Some(*limit) > trial_of(known));
-        former.max(trial).max(plan_of(other).filter(is_due_to_report))
+        let other = other_keys(charge, known);
+        let by_rules = other.as_ref().or(known).and_then(|keys| {
+            let all = charge.terms()?.past_keys.as_ref().and_then(|past| past.merged_with(keys));
+            let client = open.account.client_values();
+            self.terms_source(row).limit_at(open.book, &client, all.as_ref().unwrap_or(keys), time, reached)
+        });
+        former
+            .max(by_rules.filter(|limit| *limit > tally.plan().limit))
+            .max(other.and_then(plan_of).filter(is_due_to_report))
     }
 }
 

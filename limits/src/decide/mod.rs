@@ -3,7 +3,6 @@
 mod accounts;
 mod demand;
 mod denials;
-mod expired_plans;
 mod expiring;
 mod hits;
 mod late;

@@ -104,8 +104,6 @@ impl<'a> DecisionContext<'a> {
             if let Some(own) = &limit.calendar {
                 let (calendar, present) = brought.unwrap_or((own, present?));
                 self.begin_account(&mut account, book, limit, calendar, present, stored.as_ref());
-                let period = account.newest_id();
-                self.terms_source(row).add_expired_plans(&mut account, period, book);
             }
             let is_resolved = brought.is_some();
             let unresolved = other_calendar.filter(|_| !is_resolved);
@@ -160,10 +158,6 @@ impl<'a> DecisionContext<'a> {
             account.set_plan_since(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), keys_changed_at, clock);
         }
         self.drop_keys_without_room(charge.policy, &mut account, book);
-        if novelty == Novelty::Period {
-            let period = account.newest_id();
-            self.terms_source(row).add_expired_plans(&mut account, period, book);
-        }
         let may_lack_keys =
             time.is_some() && account.keys_revision() < row.revision && self.level.remembers_former_plans();
         // Only a new period needs the history.

@@ -106,7 +106,12 @@ impl DecisionContext<'_> {
         let (existing, new): (Vec<&Write>, Vec<&Write>) =
             writes.list.iter().filter(writes_account).partition(|write| self.is_account(write.policy, write.id));
         let is_enforced = self.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Enforce);
-        if existing.iter().all(|write| write.hits == 0)
+        // After a rename of its allowance, a client has only its balance.
+        let prepaid = self.prepaid_policies(charges);
+        let of_known_clients = new
+            .iter()
+            .filter(|write| self.level.spares_reports_after_renames() && prepaid.get(&write.policy) == Some(&true));
+        if existing.iter().chain(of_known_clients).all(|write| write.hits == 0)
             || (is_enforced && new.iter().any(|write| write.policy == policy))
         {
             return false;

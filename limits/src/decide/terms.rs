@@ -94,6 +94,27 @@ impl TermsSource<'_> {
         Some(Selection { overridden, limit })
     }
 
+    /// The limit that such a request would have had at an earlier time, in seconds. `None` if it counted something else then.
+    pub fn limit_at(
+        &self,
+        book: &Book,
+        client: &ClientValues,
+        keys: &AccountKeys,
+        time: u64,
+        reached: u64,
+    ) -> Option<u64> {
+        let rules = self.overrides.rules_at(self.row, time, reached)?;
+        let entries = entries_of(book, client, keys);
+        let inline = best_inline(rules.policy, &entries, self.level);
+        let object = rules.best_object(&entries, self.level);
+        let limits = match (&object, inline) {
+            (Some((rank, limits)), _) if Some(*rank) > inline.map(|(rank, _)| rank) => limits,
+            (_, Some((_, index))) => &rules.policy.overrides.get(usize::from(index))?.limits,
+            _ => &rules.policy.limits,
+        };
+        limits.iter().find(|limit| book.is_of(limit, &rules.policy.count_by)).map(|limit| limit.limit)
+    }
+
     /// Whether the client of an account would get another override without the keys that it remembers.
     pub fn needs_keys(&self, account: &Account, book: &Book) -> bool {
         let client = account.client_values();
@@ -105,21 +126,18 @@ impl TermsSource<'_> {
         if !self.has_overrides() {
             return Overridden::None;
         }
-        self.best_override(&entries_of(book, client, keys)).map_or(Overridden::None, |(_, overridden)| overridden)
-    }
-
-    pub(super) fn best_override(&self, entries: &[KeyValue]) -> Option<(Specificity, Overridden)> {
+        let entries = &entries_of(book, client, keys);
         let inline = best_inline(&self.row.policy, entries, self.level);
         let has_objects = self.overrides.revision_of(self.row) > 0;
         let object = has_objects.then(|| self.overrides.best(self.row, entries, self.after, self.level)).flatten();
         match object.filter(|(rank, ..)| Some(*rank) > inline.map(|(rank, _)| rank)) {
-            Some((rank, id, _)) => Some((rank, Overridden::Object(id))),
-            None => inline.map(|(rank, index)| (rank, Overridden::Inline(index))),
+            Some((_, id, _)) => Overridden::Object(id),
+            None => inline.map_or(Overridden::None, |(_, index)| Overridden::Inline(index)),
         }
     }
 }
 
-pub(super) fn entries_of(book: &Book, client: &ClientValues, keys: &AccountKeys) -> SmallVec<[KeyValue; 4]> {
+fn entries_of(book: &Book, client: &ClientValues, keys: &AccountKeys) -> SmallVec<[KeyValue; 4]> {
     // The keys come first, because they have the whole address where the client has its network.
     let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.matched()));
     entries.map(|(key, value)| (key.into(), value.into())).collect()

@@ -163,7 +163,8 @@ fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard:
     spending.client = take(bytes)?;
     let (keys, lead) = (take_keys(bytes)?, take_or_default(bytes)?);
     let (repeats_costs, other_periods) = (take_or_default(bytes)?, take_or_default(bytes)?);
-    spending.terms = Some(ChargeTerms { keys, lead, repeats_costs, other_periods, time: take_or_default(bytes)? });
+    spending.terms =
+        Some(ChargeTerms { keys, lead, repeats_costs, other_periods, time: take_or_default(bytes)?, past_keys: None });
     Ok(rest)
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::log::spending::{ChargeTerms, Spending};
+use crate::log::spending::{AccountKeys, ChargeTerms, Spending};
 use crate::policy::calendar::Bounds;
 use crate::policy::quota_override::Overridden;
 
@@ -37,6 +37,8 @@ enum StoredResolved<Periods, Spent, Terms> {
     Extended(Overridden, u64, Periods, Overridden, Option<Spent>),
     /// Since [`INVOICES`](crate::base::level::INVOICES).
     WithTerms(Overridden, u64, Periods, Overridden, Spent, Terms),
+    /// Since [`EVERYDAY`](crate::base::level::EVERYDAY).
+    WithPastKeys(Overridden, u64, Periods, Overridden, Spent, Terms, Box<AccountKeys>),
 }
 
 type DecodedResolved = StoredResolved<Box<[Bounds]>, Arc<Spending>, ChargeTerms>;
@@ -50,7 +52,13 @@ impl Serialize for Resolved {
                 StoredResolved::Whole(overridden, revision, periods)
             }
             (overridden, revision, periods, Some(spending @ Spending { terms: Some(terms), .. })) => {
-                StoredResolved::WithTerms(overridden, revision, periods, self.after_expiry, spending, terms)
+                let after = self.after_expiry;
+                match terms.past_keys.clone() {
+                    None => StoredResolved::WithTerms(overridden, revision, periods, after, spending, terms),
+                    Some(keys) => {
+                        StoredResolved::WithPastKeys(overridden, revision, periods, after, spending, terms, keys)
+                    }
+                }
             }
             (overridden, revision, periods, spending) => {
                 StoredResolved::Extended(overridden, revision, periods, self.after_expiry, spending)
@@ -74,6 +82,10 @@ impl From<DecodedResolved> for Resolved {
             StoredResolved::WithTerms(overridden, overrides_revision, periods, after_expiry, mut spending, terms) => {
                 Arc::make_mut(&mut spending).terms = Some(terms);
                 Self { overridden, overrides_revision, periods, after_expiry, spending: Some(spending) }
+            }
+            StoredResolved::WithPastKeys(overridden, revision, periods, after_expiry, spending, terms, keys) => {
+                let terms = ChargeTerms { past_keys: Some(keys), ..terms };
+                Self::from(StoredResolved::WithTerms(overridden, revision, periods, after_expiry, spending, terms))
             }
         }
     }

@@ -39,6 +39,10 @@ pub struct ChargeTerms {
     pub other_periods: Box<[(Calendar, Bounds)]>,
     /// Only for a report or an adjustment.
     pub time: Option<SpentAt>,
+    /// The keys of a report that overrides tested at its time, and do not test now. No account remembers them. Needs
+    /// [`EVERYDAY`](crate::base::level::EVERYDAY); [`Resolved`](crate::Resolved) stores it separately.
+    #[serde(skip)]
+    pub past_keys: Option<Box<AccountKeys>>,
 }
 
 /// The keys that a policy's overrides test, with their values, sorted by key. They choose the plan of an account.

@@ -92,7 +92,8 @@ impl StateMachine {
     fn update_rules(&mut self, touched: &BTreeSet<String>) {
         let (ReplicatedState { table, overrides, bindings, date, level, .. }, rules) = (&self.state, &self.rules);
         let known = (rules.revision(), rules.overrides().revision(), rules.cluster_date(), rules.level());
-        if !touched.is_empty() || known != (table.revision(), overrides.revision(), date, *level) {
+        let has_other_history = rules.overrides().history().sum() != overrides.history().sum();
+        if !touched.is_empty() || has_other_history || known != (table.revision(), overrides.revision(), date, *level) {
             self.rules = Arc::new(rules.updated(Arc::clone(table), touched, (overrides, bindings), (*date, *level)));
         }
     }

@@ -28,7 +28,9 @@ impl StateMachine {
         }
         self.state.index_domains();
         if self.revision() != before.revision() {
-            self.state.overrides.follow_policies(&self.state.table, self.state.now);
+            let (overrides, moment) = self.state.overrides_now();
+            overrides.follow_policies(moment.policies, moment.now);
+            overrides.keep_replaced_policies(&before, moment);
             statements::follow_policies(&mut self.state, &before);
         }
         outcome

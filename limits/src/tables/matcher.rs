@@ -20,7 +20,7 @@ use crate::log::command::{Charge, CounterId, RequestKey};
 use crate::log::outcome::Decision;
 use crate::log::overrides::{OverrideChange, OverrideOutcome};
 use crate::log::resolved::Resolved;
-use crate::log::spending::{ChargeTerms, Spending};
+use crate::log::spending::Spending;
 use crate::policy::condition_index::ConditionIndex;
 use crate::policy::conditions::{KeyValue, Specificity, all_hold, value_of};
 use crate::policy::path_template::PathMatch;
@@ -213,7 +213,7 @@ impl Rules {
 
     /// The outcome that a change would have now. Changes nothing.
     pub fn evaluate_overrides(&self, change: &OverrideChange, now: ClusterTime) -> OverrideOutcome {
-        let moment = Moment { policies: &self.table, now, date: self.date.at(now), level: Level(LATEST) };
+        let moment = Moment { policies: &self.table, now, date: self.date.at(now), reached: 0, level: Level(LATEST) };
         self.overrides.clone().change(change, moment)
     }
 
@@ -506,7 +506,7 @@ impl IndexedPolicy {
         let costs = limits.iter().map(|limit| limit.unit.as_ref().and_then(|unit| costs.get(unit)).unwrap_or(0));
         let costs = if limits.is_empty() { SmallVec::new() } else { costs.collect() };
         let client = self.client(entries, values, rules);
-        let terms = self.terms(entries, rules).map(|terms| ChargeTerms { time: *time, ..terms });
+        let terms = self.terms(entries, *time, rules);
         Arc::new(Spending { costs, is_report: *is_report, client, terms })
     }
 

@@ -71,14 +71,14 @@ fn trial_is_found_among_many_that_expire_with_it_and_covers_no_other_client() {
     let of_client = |client: String| {
         let QuotaOverride { expires_at, limits, .. } = deal(PRO, Some("2027-03-30T18:00:00Z"));
         let mut trial = QuotaOverride { expires_at, limits, ..crate::testing::quota_override(&client, "p", PRO) };
-        trial.matches[0].value = ValueMatch::In(vec![client.clone(), format!("{client}-staging")]);
+        trial.matches[0].value = ValueMatch::Prefix(format!("{client}-"));
         trial
     };
     let mut world = shop_at_level(LATEST);
     world.put_overrides((0..1000).map(|number| of_client(number.to_string())).collect());
     world.advance_to("2027-03-30T18:01:00Z");
     // The last one is not marked as expired yet.
-    for (client, expected) in [("999", [20_000, 0]), ("0", [20_000, 0]), ("1000", [1000, 19_000])] {
+    for (client, expected) in [("999-a", [20_000, 0]), ("0-a", [20_000, 0]), ("1000-a", [1000, 19_000])] {
         let mut command = world.command(&at("2027-03-30T17:55:00Z", report(client, 20_000)));
         let Command::Decide { charges, .. } = &mut command else { unreachable!() };
         charges[0].resolved.overrides_revision = Resolved::RECENT_ENOUGH;
@@ -117,7 +117,7 @@ fn expired_trial_covers_a_report_with_its_keys_after_the_client_has_changed_them
 }
 
 #[test]
-fn expired_trial_covers_nobody_whom_it_may_have_excluded() {
+fn expired_trial_covers_nobody_whom_it_has_excluded() {
     for (key, expected) in [("plan", [20_000, 0]), ("region", [1000, 19_000])] {
         let value = ValueMatch::Not(Box::new(ValueMatch::Exact("eu".to_owned())));
         let mut world = after_trial_with(KeyMatch { key: key.to_owned(), value });
@@ -126,6 +126,83 @@ fn expired_trial_covers_nobody_whom_it_may_have_excluded() {
         world.report_at("2027-03-30T17:55:00Z", in_europe);
         assert_eq!(used_and_drawn(&world.row()), expected, "{key}");
     }
+}
+
+#[test]
+fn expired_trial_covers_a_report_by_a_key_that_nothing_else_tests() {
+    let mut world = after_trial_with(exact("region", "eu"));
+    let mut in_europe = report("a", 20_000);
+    in_europe.descriptors[0].entries.push(("region".into(), "eu".into()));
+    world.report_at("2027-03-30T17:55:00Z", in_europe);
+    assert_eq!(used_and_drawn(&world.row()), [20_000, 0]);
+}
+
+#[test]
+fn long_key_that_only_an_expired_trial_tests_leaves_the_present_plan() {
+    let mut world = after_trial_with(exact("path", "/"));
+    assert!(world.admits(&pro(1)));
+    let mut late = report("a", 20_000);
+    late.descriptors[0].entries.push(("path".into(), "a".repeat(255).into()));
+    world.report_at("2027-03-30T17:55:00Z", late);
+    assert_eq!((world.row().plan_limit(), used_and_drawn(&world.row())), (PRO, [20_001, 0]));
+}
+
+#[test]
+fn deal_from_before_the_upgrade_does_not_cover_the_month_before_it() {
+    let mut world = shop_at_level(INVOICES);
+    assert!(world.admits(&free(10)));
+    start_trial(world.advance_to("2027-04-01T08:00:00Z"));
+    world.raise(LATEST);
+    world.report_at("2027-03-31T20:00:00Z", report("a", 5000));
+    assert_eq!(used_and_drawn(&world.last_ended()), [1000, 4010]);
+}
+
+fn start_trial(world: &mut World) {
+    world.put_overrides(vec![deal(PRO, None)]);
+}
+
+fn set_policy_limit(world: &mut World, limit: u64) {
+    let mut policy = with_grace(86_400);
+    policy.limits[0].limit = limit;
+    world.put(policy);
+}
+
+#[test]
+fn plan_that_ended_before_the_first_request_covers_its_time_however_it_ended() {
+    let histories: [[fn(&mut World); 2]; 4] = [
+        [start_trial, |world| {
+            let change = crate::OverrideChange {
+                owner: crate::Owner::Direct,
+                put: Vec::new(),
+                delete: vec![deal(PRO, None).name],
+            };
+            world.send(vec![Command::ChangeOverrides(change)]);
+        }],
+        [start_trial, |world| {
+            world.put_overrides(vec![deal(FREE, None)]);
+        }],
+        [start_trial, |world| {
+            world.put_overrides(vec![QuotaOverride { name: policy_name("ended"), priority: 1, ..deal(FREE, None) }]);
+        }],
+        [|world| set_policy_limit(world, PRO), |world| set_policy_limit(world, FREE)],
+    ];
+    for (number, [begin, end]) in histories.into_iter().enumerate() {
+        for (time, drawn) in [("14:59:59", 19_000), ("15:00:00", 0), ("17:59:59", 0), ("18:00:00", 19_000)] {
+            let mut world = shop_at_level(LATEST);
+            begin(world.advance_to("2027-03-30T15:00:00Z"));
+            end(world.advance_to("2027-03-30T18:00:00Z"));
+            world.advance_to("2027-03-30T18:01:00Z").report_at(&format!("2027-03-30T{time}Z"), report("a", 20_000));
+            assert_eq!(used_and_drawn(&world.row()), [20_000 - drawn, drawn], "history {number} at {time}");
+        }
+    }
+}
+
+#[test]
+fn import_of_usage_from_before_the_policy_gets_the_present_plan() {
+    let mut world = shop_at_level(LATEST);
+    world.advance_to("2027-03-30T12:01:00Z").put_overrides(vec![deal(0, None)]);
+    world.report_at("2027-03-15T12:00:00Z", report("a", 500));
+    assert_eq!(used_and_drawn(&world.row()), [0, 500]);
 }
 
 #[test]

@@ -160,6 +160,20 @@ fn full_share_of_another_policy_does_not_refuse_a_report_to_an_account() {
 }
 
 #[test]
+fn full_share_of_another_policy_does_not_refuse_a_client_that_has_only_its_balance() {
+    let mut policy = super::late::with_grace(0);
+    policy.overrides.clear();
+    let mut world = world(policy.clone());
+    assert!(world.admits(&report("a", 1)));
+    policy.limits[0].name = "renamed".to_owned();
+    world.put(policy);
+    world.put(Policy { name: policy_name("q"), ..plain(vec![monthly()]) });
+    world.send(vec![Command::SetCountersMax(4)]);
+    assert!(world.admits(&report("a", 7)));
+    assert!(world.open("a").contains(&(7, 0)));
+}
+
+#[test]
 fn report_that_needs_a_new_account_is_refused_only_by_an_enforced_policy() {
     for (enforcement, used) in [(Enforcement::Shadow, 8), (Enforcement::Enforce, 1)] {
         let mut world = world(Policy { enforcement, ..billed(vec![monthly()]) });

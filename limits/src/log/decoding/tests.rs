@@ -34,7 +34,8 @@ fn with_terms() -> impl Strategy<Value = Resolved> {
     let terms = (keys, any::<Option<u32>>(), any::<bool>(), other_periods, any::<Option<u32>>()).prop_map(
         |(keys, lead, repeats_costs, periods, time)| {
             let time = time.map(|seconds| crate::SpentAt::of(crate::Date::from_seconds(seconds.into())));
-            Some(ChargeTerms { keys, lead, repeats_costs, other_periods: periods.into(), time })
+            let past_keys = keys.clone().filter(|keys| !keys.is_empty() && time.is_some()).map(Box::new);
+            Some(ChargeTerms { keys, lead, repeats_costs, other_periods: periods.into(), time, past_keys })
         },
     );
     let client = "[a-z]{0,30}".prop_map(|value| ClientValues::of(&[value]));

@@ -25,7 +25,7 @@ use crate::tables::binding_table::{BindingTable, StoredBindings};
 use crate::tables::counters::Counters;
 use crate::tables::edits::Edits;
 use crate::tables::keyspaces::KeyspaceTable;
-use crate::tables::override_table::{OverrideTable, StoredOverrides};
+use crate::tables::override_table::{OverrideTable, StoredHistory, StoredOverrides};
 use crate::tables::policy_table::{KeptUntil, PolicyTable, StoredTable};
 use crate::tables::report_ids::{ReportIds, StoredReportIds};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations, StoredSpendings};
@@ -70,6 +70,8 @@ pub(super) struct HeaderAdditions {
     replaced_member: Option<u64>,
     #[serde(skip)]
     deletions: Deletions,
+    #[serde(skip)]
+    history: StoredHistory,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -145,7 +147,7 @@ impl Header {
             fast_sweep_steps: self.fast_sweep_steps,
             date: added.exact.date,
             table: Arc::new(table),
-            overrides: OverrideTable::from_stored(added.exact.overrides, Level(self.feature_level))?,
+            overrides: OverrideTable::from_stored(added.exact.overrides, added.history, Level(self.feature_level))?,
             bindings: BindingTable::from_stored(added.bindings)?,
             sessions: Sessions::from_stored(self.sessions, added.session_numbers)?,
             members: Members::from_stored(self.members)?.with_replaced(added.replaced_member),
@@ -208,6 +210,7 @@ pub(super) fn encode_header(state: &ReplicatedState, version: u8) -> Vec<u8> {
     if version > VERSIONS[4] {
         header = codec::append(header, &state.members.replaced());
         header = codec::append(header, &state.statements.deletions);
+        header = codec::append(header, &state.overrides.history().to_stored());
     }
     header
 }
@@ -232,6 +235,7 @@ pub(super) fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, Header
     if version > VERSIONS[4] {
         (added.replaced_member, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
         (added.deletions, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        (added.history, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

@@ -246,7 +246,7 @@ impl Book {
     }
 
     /// Whether the counters of this limit have the ids of the book's accounts.
-    fn is_of(&self, limit: &Limit, keys: &[String]) -> bool {
+    pub fn is_of(&self, limit: &Limit, keys: &[String]) -> bool {
         let period = |calendar: &Option<Calendar>| calendar.as_ref().map(|it| it.period);
         (&*self.name, self.algorithm(), &self.unit, period(&self.calendar), &*self.keys)
             == (&*limit.name, limit.algorithm, &limit.unit, period(&limit.calendar), keys)

@@ -3,8 +3,6 @@
 //! Each plan has one span, however often it applied, so doubt goes to the client. After pro on days 1 and 5 and free in between,
 //! pro covers late reports for days 1 to 5. All dates are in seconds.
 
-use std::cmp::Reverse;
-
 use serde::{Deserialize, Serialize};
 
 /// With one more, the two lowest plans count as the higher of them.
@@ -26,35 +24,11 @@ impl FormerPlan {
     }
 }
 
-/// The plan of an override that had expired when its period was created. Nobody knows since when it applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ExpiredPlan {
-    pub until: u64,
-    pub limit: u64,
-}
-
 /// The lowest limit first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FormerPlans(Vec<FormerPlan>);
 
 impl FormerPlans {
-    /// Those of a new period with this limit. Each expired plan counts from the period's start, unless a higher one outlasted it.
-    /// `None` if none is higher than the limit.
-    pub fn of_expired(mut expired: Vec<ExpiredPlan>, period_start: u64, limit: u64) -> Option<Self> {
-        expired.sort_unstable_by_key(|plan| Reverse(*plan));
-        let mut highest = limit;
-        expired.retain(|plan| {
-            let is_higher = plan.limit > highest;
-            highest = highest.max(plan.limit);
-            is_higher
-        });
-        let mut plans = Self::default();
-        for plan in expired.iter().rev() {
-            plans.add(plan.limit, period_start, plan.until);
-        }
-        (!expired.is_empty()).then_some(plans)
-    }
-
     /// Adds the plan that was replaced at this date. It had applied since the change before, or since the start of the period.
     pub fn add(&mut self, limit: u64, period_start: u64, replaced_at: u64) {
         let from = self.0.iter().map(|plan| plan.until).max().unwrap_or(period_start);

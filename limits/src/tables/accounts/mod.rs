@@ -43,7 +43,6 @@ pub(crate) use self::drawn::Payment;
 pub(crate) use self::end_range::EndRange;
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
 pub(crate) use self::events::{Events, StoredEvents};
-pub(crate) use self::former_plans::ExpiredPlan;
 pub(crate) use self::open_charges::{OpenCharges, PeriodCharges, PeriodId};
 pub(crate) use self::tally::{
     CreditChange, Difference, ExcessBefore, PeriodEdit, RequestCharge, Room, Tally, saturated,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{IndexedPolicy, Matched, Rules};
-use crate::base::date::Date;
+use crate::base::date::{Date, SpentAt};
 use crate::log::accounts::GivenBack;
 use crate::log::command::Charge;
 use crate::log::outcome::{Decision, Total};
@@ -37,17 +37,24 @@ impl IndexedPolicy {
     }
 
     /// The terms of a charge that shares its accounts with no other.
-    pub(super) fn terms(&self, entries: &[KeyValue], rules: &Rules) -> Option<ChargeTerms> {
+    pub(super) fn terms(&self, entries: &[KeyValue], time: Option<SpentAt>, rules: &Rules) -> Option<ChargeTerms> {
         let inline = self.account_keys.as_ref().filter(|_| rules.level.remembers_terms())?;
-        let row = (!rules.overrides.is_empty()).then(|| rules.table.row(self.id)).flatten();
+        let row = (!rules.overrides.is_empty() || time.is_some()).then(|| rules.table.row(self.id)).flatten();
         if inline.is_empty() && row.is_none() {
-            return Some(ChargeTerms { keys: Some(AccountKeys::default()), ..ChargeTerms::default() });
+            return Some(ChargeTerms { keys: Some(AccountKeys::default()), time, ..ChargeTerms::default() });
         }
-        let tested = entries.iter().map(|(key, value)| (key.as_str(), value.as_str())).filter(|(key, _)| {
-            !self.policy.counts_each_value(key)
-                && (inline.contains(*key) || row.is_some_and(|row| rules.overrides.tests(row, key)))
+        let uncounted = || {
+            let all = entries.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+            all.filter(|(key, _)| !self.policy.counts_each_value(key))
+        };
+        let is_tested = |key: &str| inline.contains(key) || row.is_some_and(|row| rules.overrides.tests(row, key));
+        let keys = AccountKeys::of(uncounted().filter(|(key, _)| is_tested(key)));
+        let past_keys = row.zip(time).and_then(|(row, time)| {
+            let past =
+                uncounted().filter(|(key, _)| !is_tested(key) && rules.overrides.has_tested(row, key, time.seconds()));
+            AccountKeys::of(past).filter(|keys| !keys.is_empty()).map(Box::new)
         });
-        Some(ChargeTerms { keys: AccountKeys::of(tested), ..ChargeTerms::default() })
+        Some(ChargeTerms { keys, time, past_keys, ..ChargeTerms::default() })
     }
 }
 
@@ -146,7 +153,7 @@ impl Rules {
         let indexed = IndexedPolicy::new(&self.settings.secret, id, row);
         let client = &Descriptor::of(client.iter().map(|(key, value)| (key.as_str(), value.as_str()))).entries;
         let (values, (resolved, is_exempt)) = (indexed.values(client, self)?, indexed.resolve(client, self));
-        let (client, terms) = (ClientValues::of(&values), indexed.terms(client, self));
+        let (client, terms) = (ClientValues::of(&values), indexed.terms(client, None, self));
         let resolved = Resolved {
             overridden: if is_exempt { Overridden::None } else { resolved.overridden },
             spending: Some(Arc::new(Spending { client, terms, ..Spending::default() })),

@@ -27,6 +27,8 @@ pub(crate) struct Moment<'a> {
     pub policies: &'a PolicyTable,
     pub now: ClusterTime,
     pub date: Option<Date>,
+    /// As [`AccountClock::reached`](crate::tables::accounts::AccountClock::reached).
+    pub reached: u64,
     pub level: Level,
 }
 
@@ -85,7 +87,8 @@ impl OverrideTable {
         self.last_id += u64::from(id.is_none());
         let (id, revision) = (id.unwrap_or(OverrideId(self.last_id)), self.revision);
         let is_expired = definition.expires_at.is_some_and(|at| Some(at) <= moment.date);
-        let metadata = Metadata { id, revision, owner, is_expired, lead: self.index.lead_list(definition) };
+        let written_at = if moment.level.remembers_former_plans() { moment.reached } else { 0 };
+        let metadata = Metadata { id, revision, owner, is_expired, lead: self.index.lead_list(definition), written_at };
         let result = self.index((&OverrideEntry::new(&encoded, metadata), metadata), definition, true);
         self.note_terms(definition, moment);
         result
@@ -96,6 +99,7 @@ impl OverrideTable {
         if !metadata.is_expired {
             self.note_terms(&definition, moment);
             self.plans.note_removal();
+            self.keep_ended(entry, &definition, moment);
         }
         self.index((entry, metadata), &definition, false).ok()?;
         Some(definition)
@@ -131,9 +135,7 @@ impl OverrideTable {
         set_member(&mut self.names, EntryByName(entry.clone()), is_added);
 
         let (mut result, indexed_before) = (Ok(()), self.index.bytes() + self.facts.bytes());
-        if metadata.is_expired {
-            self.expired.index(policy, id, definition, is_added);
-        } else {
+        if !metadata.is_expired {
             result = self.index.index((policy, id, metadata.lead), definition, is_added);
             self.facts.index(policy, definition, is_added);
             self.calendars.index(policy, definition, is_added);
@@ -145,6 +147,7 @@ impl OverrideTable {
             + definition.expires_at.map_or(0, |_| EXPIRY_BYTES);
         let (own, revision) = (digest(entry.encoded()), self.revision);
         change(&mut self.sum, digest(&codec::encode(&(metadata, own))) ^ metadata.lead.map_or(0, |at| !(at as u64)));
+        change(&mut self.sum, metadata.written_at);
         change(&mut self.size.count, 1);
         change(&mut self.size.bytes, bytes);
         update(&mut self.namespaces, namespace.clone(), |size| {
@@ -200,6 +203,7 @@ impl OverrideTable {
 
     /// Ends the effect of all overrides whose expiry the date has reached, for good.
     pub(crate) fn expire(&mut self, moment: Moment<'_>) {
+        self.history.drop_outdated(moment.reached);
         let until = self.expiring_until.max(moment.date);
         let is_due = |table: &Self| table.next_expiry().is_some_and(|at| Some(at) <= until);
         if !is_due(self) && self.expiring_until.is_none() {

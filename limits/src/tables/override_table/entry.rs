@@ -28,6 +28,9 @@ pub(super) struct Metadata {
     /// Follows the other fields only if there is one, so that entries without it keep the bytes that older releases read.
     #[serde(skip)]
     pub lead: LeadList,
+    /// The date in seconds, or 0. Unless it is 0, it follows `lead`, which is then encoded as an `Option`.
+    #[serde(skip)]
+    pub written_at: u64,
 }
 
 /// An entry, and 8 bytes with which a decision reads it without decoding it.
@@ -98,7 +101,9 @@ impl PreparedEntry {
 impl OverrideEntry {
     pub fn new(encoded: &[u8], metadata: Metadata) -> Self {
         let mut bytes = codec::append(encoded.to_vec(), &metadata);
-        if let Some(lead) = metadata.lead {
+        if metadata.written_at > 0 {
+            bytes = codec::append(bytes, &(metadata.lead, metadata.written_at));
+        } else if let Some(lead) = metadata.lead {
             bytes = codec::append(bytes, &lead);
         }
         bytes.push(u8::try_from(bytes.len() - encoded.len()).unwrap_or(u8::MAX));
@@ -121,7 +126,17 @@ impl OverrideEntry {
         if rest.is_empty() {
             return Some(metadata);
         }
-        Some(Metadata { lead: Some(codec::decode(rest, "metadata of an override").ok()?), ..metadata })
+        if let Ok((lead, [])) = postcard::take_from_bytes(rest) {
+            return Some(Metadata { lead: Some(lead), ..metadata });
+        }
+        let (lead, written_at) = codec::decode(rest, "metadata of an override").ok()?;
+        Some(Metadata { lead, written_at, ..metadata })
+    }
+
+    /// Like [`PreparedEntry::specificity`], which is faster.
+    pub fn specificity(&self, entries: &[KeyValue], level: Level) -> Option<Specificity> {
+        let (_, priority) = expiry_and_priority(&self.0);
+        Specificity::of_encoded(self.0.get(limits_range(&self.0)?.end..)?, priority, entries, level)
     }
 
     /// `None` as for [`metadata`](Self::metadata).

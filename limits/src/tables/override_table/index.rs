@@ -125,6 +125,21 @@ impl MatchIndex {
         result
     }
 
+    /// What must go after an override has exceeded a bound: itself if it has added too many shapes, or else the lowest id under
+    /// each of its hashes that has too many.
+    pub fn surplus(
+        &self,
+        (policy, id, lead): (PolicyKey, OverrideId, LeadList),
+        definition: &QuotaOverride,
+    ) -> Vec<OverrideId> {
+        if self.shapes_of(policy).len() > SHAPES_MAX {
+            return vec![id];
+        }
+        let all = combinations(&definition.matches, lead);
+        let alike = all.iter().map(|parts| self.hashes.get(hash_of_parts(policy, parts)));
+        alike.filter(|ids| ids.len() > ALIKE_MAX).filter_map(|ids| ids.first().copied()).collect()
+    }
+
     /// Counts one hash more or less for a shape. Returns whether the shape is new.
     fn count_shape(&mut self, policy: PolicyKey, shape: IndexShape, is_added: bool) -> bool {
         let bytes = SHAPE_BYTES + shape.iter().map(|(key, _)| PART_BYTES + key.len() as u64).sum::<u64>();

@@ -6,11 +6,12 @@ mod by_id;
 mod calendars;
 mod change;
 mod entry;
-mod expired;
 mod facts;
 mod hashes;
+mod history;
 mod index;
 mod listing;
+mod past;
 mod plans;
 mod reindex;
 mod stored;
@@ -23,9 +24,9 @@ use self::by_id::EntriesById;
 use self::calendars::Calendars;
 pub(crate) use self::change::Moment;
 use self::entry::{EntryByName, PreparedEntry};
-use self::expired::ExpiredIndex;
-pub(crate) use self::expired::ExpiredOverride;
 use self::facts::Facts;
+use self::history::History;
+pub(crate) use self::history::StoredHistory;
 use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};
 use self::plans::PlanCache;
@@ -59,7 +60,7 @@ pub struct OverrideTable {
     index: MatchIndex,
     facts: Facts,
     calendars: Calendars,
-    expired: ExpiredIndex,
+    history: History,
     namespaces: OrdMap<String, OverridesSize>,
     digests: OrdMap<(Owner, String), Digest>,
     size: OverridesSize,

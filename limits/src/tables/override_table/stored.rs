@@ -7,6 +7,7 @@ use siphasher::sip128::SipHasher13;
 
 use super::OverrideTable;
 use super::entry::OverrideEntry;
+use super::history::{History, StoredHistory};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::level::Level;
@@ -42,7 +43,7 @@ impl OverrideTable {
 
     /// Linear in the number of policies, not of overrides.
     pub(crate) fn hash(&self, hasher: &mut SipHasher13) {
-        hasher.write(&codec::encode(&(self.rest(), self.sum)));
+        hasher.write(&codec::encode(&(self.rest(), self.sum ^ self.history.sum())));
     }
 
     pub(crate) fn to_stored(&self) -> StoredOverrides {
@@ -52,11 +53,13 @@ impl OverrideTable {
     /// The error says what is inconsistent.
     pub(crate) fn from_stored(
         StoredOverrides { rest, entries }: StoredOverrides,
+        history: StoredHistory,
         level: Level,
     ) -> Result<Self, &'static str> {
         let StoredTableState { revision, last_id, revisions, terms_changed, expiring_until } = rest;
         let terms_changed = terms_changed.into_iter().collect();
-        let mut table = Self { revision, last_id, terms_changed, expiring_until, ..Self::default() };
+        let history = History::from_stored(history)?;
+        let mut table = Self { revision, last_id, terms_changed, expiring_until, history, ..Self::default() };
         table.index.chooses_lists = level.indexes_overrides_in_any_order();
         for (before, entry) in entries.iter().enumerate() {
             let (definition, metadata) =

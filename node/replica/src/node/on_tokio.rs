@@ -23,7 +23,7 @@ pub fn start(
     datagrams: Arc<dyn Datagrams>,
     contacts: Arc<dyn Contacts>,
 ) -> BoxFuture<'static, io::Result<Arc<Node<Tokio>>>> {
-    Box::pin(async move { Node::start(options, &disk, transport, datagrams, contacts).await })
+    Box::pin(async move { Box::pin(Node::start(options, &disk, transport, datagrams, contacts)).await })
 }
 
 /// What answers the frames of other nodes.

@@ -30,6 +30,8 @@ pub struct Customer {
     /// Each with its first date, the oldest first.
     pub plans: Vec<(Date, Plan)>,
     pub deal: Option<OwnAllowance>,
+    /// All values of `deal`, like `plans`.
+    pub deals: Vec<(Date, Option<OwnAllowance>)>,
     /// For each balance, all packs less chargebacks.
     pub packs: BTreeMap<Name, i64>,
     /// It was served something, or has had an adjustment.
@@ -83,6 +85,8 @@ pub struct Promises {
 #[derive(Clone)]
 pub struct Ledger {
     pub offer: Offer,
+    /// The names of the monthly limit, each with its first date.
+    names: Vec<(Date, Name)>,
     pub now: Date,
     /// The bounds of the present month.
     pub month_start: Date,
@@ -104,12 +108,19 @@ pub struct Ledger {
 impl Ledger {
     pub fn new(offer: Offer, now: Date) -> Self {
         let plans = vec![(Date::MIN, PLANS[0])];
-        let customer =
-            Customer { plans, deal: None, packs: BTreeMap::new(), is_established: false, needs_account: false };
+        let customer = Customer {
+            plans,
+            deal: None,
+            deals: Vec::new(),
+            packs: BTreeMap::new(),
+            is_established: false,
+            needs_account: false,
+        };
         let month_start = offer.cycle.month_start(now, 0);
         let closings = BTreeMap::from([(month_start, month_start + offer.grace)]);
         Self {
             now,
+            names: vec![(now, offer.monthly)],
             month_start,
             month_end: offer.cycle.month_end(now),
             customers: ORGS.into_iter().map(|org| (org, customer.clone())).collect(),
@@ -144,26 +155,19 @@ impl Ledger {
 
     /// The month of a new request. That also begins the open month.
     pub fn book(&mut self, key: RowKey) -> &mut Month {
-        self.begin(RowKey { end: self.month_end, ..key });
+        self.months.entry(RowKey { end: self.month_end, ..key }).or_default();
         self.note_plan(key.org, self.now);
-        self.begin(key)
+        self.months.entry(key).or_default()
     }
 
-    /// A trial counts even if it has expired before the first request of a month.
-    fn begin(&mut self, key: RowKey) -> &mut Month {
-        let start = self.offer.cycle.month_start(key.end - 1, 0);
-        let customer = &self.customers[key.org];
-        let allowance = customer.allowance_at(self.now);
-        let trial = customer.deal.filter(|deal| start < deal.expires && deal.expires <= self.now);
-        self.months.entry(key).or_insert_with(|| {
-            let mut month = Month::default();
-            // An ended month may get another plan than today's.
-            if let Some(trial) = trial.filter(|trial| trial.limit > allowance || key.end <= self.now) {
-                month.note_plan(start, trial.limit);
-                month.note_plan(trial.expires, allowance);
-            }
-            month
-        })
+    /// The allowance that a request with this plan would have got at an earlier time. `None` if the limit had another name then,
+    /// or if that is more than 40 days ago.
+    pub fn allowance_then(&self, month: RowKey, plan: Plan, time: Date) -> Option<i64> {
+        let (_, name) = self.names.iter().rfind(|(since, _)| *since <= time)?;
+        let deal =
+            self.customers[month.org].deals.iter().rfind(|(since, _)| *since <= time).and_then(|(_, deal)| *deal);
+        let allowance = deal.filter(|deal| time < deal.expires).map_or(plan.allowance, |deal| deal.limit);
+        (*name == month.name && (self.now - 40 * DAY..=self.now).contains(&time)).then_some(allowance)
     }
 
     /// Credit pays for the oldest use first, so a balance's debt goes to the months that drew last. A month that was final keeps
@@ -227,6 +231,7 @@ impl Ledger {
 
     /// Must follow an edit of the offer.
     pub fn follow_offer(&mut self) {
+        self.names.push((self.now, self.offer.monthly));
         let promises = self.promises.entry(self.offer.monthly).or_default();
         if promises.grace != self.offer.grace {
             self.former_grace_until = self.former_grace_until.max(self.now + promises.grace);

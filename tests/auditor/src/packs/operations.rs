@@ -37,6 +37,8 @@ impl Year {
     /// Returns the former one, unless that has expired.
     fn replace_deal(&mut self, org: Org, deal: Option<OwnAllowance>) -> Option<OwnAllowance> {
         let former = std::mem::replace(&mut self.ledger.customer(org).deal, deal);
+        let now = self.ledger.now;
+        self.ledger.customer(org).deals.push((now, deal));
         if let Some(OwnAllowance { limit, expires }) = deal {
             let effect = Effect::Sets(Terms { limit, soft: false });
             let deal = Deal { effect, beats_plans: true, expires, has_expired: false };

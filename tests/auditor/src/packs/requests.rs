@@ -171,13 +171,14 @@ impl Year {
     /// Returns the allowance that a report was promised by its time or by the plan that it names, apart from that of its row.
     fn note_other_plan(&mut self, key: RowKey, time: Date, named: Option<Plan>) -> Option<i64> {
         let row = self.rows.get(&key);
-        let named = named.filter(|plan| row.is_none_or(|row| row.json["keys"]["plan"] != plan.name));
+        let other = named.filter(|plan| row.is_none_or(|row| row.json["keys"]["plan"] != plan.name));
         // Under a deal every name gives the same allowance, and that of today's deal is not promised for an earlier time.
         let allowance_of = |plan| self.ledger.customers[key.org].allowance_of(plan, self.ledger.now);
         let own =
             row.map(|row| PLANS.into_iter().find(|plan| row.json["keys"]["plan"] == plan.name).unwrap_or(PLANS[0]));
-        let by_name = named.map(allowance_of).filter(|allowance| Some(*allowance) > own.map(allowance_of));
-        let by_time = self.ledger.months[&key].plan_around(time);
+        let by_name = other.map(allowance_of).filter(|allowance| Some(*allowance) > own.map(allowance_of));
+        let plan = named.or(own).unwrap_or_else(|| self.ledger.customers[key.org].plan_at(self.ledger.now));
+        let by_time = self.ledger.months[&key].plan_around(time).max(self.ledger.allowance_then(key, plan, time));
         let promised = by_name.max(by_time)?;
         if row.is_some_and(|row| row.plan_limit < promised) {
             self.note(if by_name > by_time {

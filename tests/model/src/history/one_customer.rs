@@ -33,8 +33,8 @@ impl History {
         let policy = self.price_list([6, 15, 40]);
         let mut scenes = self.failed_calls();
         if self.generator.happens(40) {
-            let late = Scene::LateReport(PLANS[0], self.generator.one_of(&[1, 3, 10]));
-            scenes.extend([Scene::Delete, Scene::Trial, Scene::Wait(5), late]);
+            let late = Scene::LateReport(PLANS[0], self.generator.one_of(&[1, 3, 5, 6]));
+            scenes.extend([Scene::Delete, Scene::Trial, Scene::Wait(1), Scene::Trial, Scene::Wait(5), late]);
         }
         scenes.extend((0..200).map(|_| self.random_scene()));
         self.story = Some(Story::new(policy.clone(), scenes.into()));

@@ -22,14 +22,14 @@ pub enum Event {
     TemplateDisplacesFallback,
     UnusedAccountGoes,
     ReportUnderHigherPlan,
-    TrialBeforeFirstRequest,
+    PlanBeforeFirstRequest,
     /// A period that is or was overdrawn has credit for some of what it has drawn.
     CreditCoversPart,
 }
 
 impl Event {
     pub const OF_ACCOUNTS: [Self; 4] =
-        [Self::UnusedAccountGoes, Self::ReportUnderHigherPlan, Self::TrialBeforeFirstRequest, Self::CreditCoversPart];
+        [Self::UnusedAccountGoes, Self::ReportUnderHigherPlan, Self::PlanBeforeFirstRequest, Self::CreditCoversPart];
     pub const OF_LOCKOUTS: [Self; 13] = [
         Self::Block,
         Self::ShadowBlock,

@@ -1,7 +1,9 @@
 //! Checks what a match takes from its request, because the rest of the model reads only commands.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
+use quorate_limits::feature_level::EVERYDAY;
 use quorate_limits::{Charge, Descriptor, Enforcement, KeyMatch, Matched, Overridden, Policy, Request};
 
 use super::paths::readings_match;
@@ -107,8 +109,16 @@ impl Model {
             let is_needed = has_accounts && sharing().any(spends);
             return ensure(!is_needed, "a charge to accounts has no terms", || format!("{charge:?}"));
         };
-        let remembered = self.remembered_keys(&self.policies[&charge.policy]).into_iter();
-        let keys = bounded(remembered.filter_map(|key| Some((key.into(), descriptor.value(key)?.into()))).collect());
+        let policy = &self.policies[&charge.policy];
+        let values_of = |keys: BTreeSet<&str>| {
+            bounded(keys.into_iter().filter_map(|key| Some((key.into(), descriptor.value(key)?.into()))).collect())
+        };
+        let time = descriptor.time.filter(|_| self.feature_level >= EVERYDAY).map(quorate_limits::SpentAt::seconds);
+        let past =
+            values_of(&self.keys_to_send(policy, time) - &self.remembered_keys(policy)).filter(|it| !it.is_empty());
+        let is_right = terms.past_keys.as_deref().map(keys_of) == past;
+        ensure(is_right, "a report has wrong keys of its time", || format!("{terms:?}, not {past:?}"))?;
+        let keys = values_of(self.remembered_keys(policy));
         let is_right = terms.keys.as_ref().map(keys_of) == keys;
         ensure(is_right, "a charge has wrong keys", || format!("{terms:?}, not {keys:?}"))?;
 

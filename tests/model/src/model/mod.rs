@@ -11,6 +11,7 @@ mod keys;
 mod locks;
 mod matching;
 mod overrides;
+mod past;
 mod paths;
 mod precedence;
 mod reports;
@@ -78,6 +79,7 @@ pub struct Model {
     /// The `QuotaOverride`s, and how many ids they have got.
     objects: BTreeMap<PolicyName, Object>,
     object_ids: u64,
+    past: past::Past,
     /// Whether the maximum of counters is so low that shares may be full.
     is_memory_short: bool,
     /// The date minus cluster time, and whether the present leader has confirmed it.
@@ -149,6 +151,7 @@ impl Model {
 
     /// Replaces all policies in force.
     pub fn set_policies(&mut self, policies: BTreeMap<PolicyId, Policy>) -> Checked {
+        self.end_policies(&policies);
         self.kept_until.retain(|id, _| !policies.contains_key(id));
         let is_deleted = |id: &&PolicyId| !policies.contains_key(id) && !self.kept_until.contains_key(id);
         for id in self.policies.keys().filter(is_deleted).copied().collect::<Vec<_>>() {

@@ -12,17 +12,20 @@ use super::decisions::Line;
 use super::terms::label;
 use super::{Checked, Model, ensure, unexpected};
 
+#[derive(Clone)]
 pub struct Object {
     pub definition: QuotaOverride,
     pub id: OverrideId,
     owner: Owner,
     /// The revision at which it was written.
     revision: u64,
-    is_expired: bool,
+    /// The date at which it was written, in seconds.
+    pub since: u64,
+    pub is_expired: bool,
 }
 
 impl Object {
-    fn is_of(&self, policy: &Policy) -> bool {
+    pub fn is_of(&self, policy: &Policy) -> bool {
         self.definition.policy == policy.name.name && self.definition.name.namespace == policy.name.namespace
     }
 }
@@ -38,12 +41,14 @@ impl Model {
             _ => return unexpected(change, outcome),
         };
         for name in &change.delete {
+            self.end_object(name);
             self.objects.remove(name);
         }
         for definition in &change.put {
             if self.objects.get(&definition.name).is_some_and(|object| object.definition == *definition) {
                 continue;
             }
+            self.end_object(&definition.name);
             let before = self.objects.remove(&definition.name);
             let expired = before.as_ref().filter(|it| it.is_expired).and_then(|it| it.definition.expires_at);
             let is_expired = definition.expires_at.is_some() && definition.expires_at <= expired;
@@ -52,7 +57,14 @@ impl Model {
             });
             self.object_ids += u64::from(same.is_none());
             let id = same.map_or(OverrideId(self.object_ids), |object| object.id);
-            let object = Object { definition: definition.clone(), id, owner: change.owner, revision, is_expired };
+            let object = Object {
+                definition: definition.clone(),
+                id,
+                owner: change.owner,
+                revision,
+                since: self.reached,
+                is_expired,
+            };
             self.objects.insert(definition.name.clone(), object);
         }
         self.expire_objects();
@@ -62,10 +74,12 @@ impl Model {
     /// An override expires for good, whatever the date does afterwards.
     pub(super) fn expire_objects(&mut self) {
         self.expire_windows();
+        self.forget_history();
         let Some(date) = self.date() else { return };
         let is_due = |object: &Object| !object.is_expired && object.definition.expires_at.is_some_and(|at| at <= date);
         let due: Vec<_> = self.objects.values().filter(|it| is_due(it)).map(|it| it.definition.clone()).collect();
         for definition in due {
+            self.end_object(&definition.name);
             self.objects.get_mut(&definition.name).unwrap().is_expired = true;
         }
     }
@@ -79,10 +93,6 @@ impl Model {
 
     pub(super) fn objects_of<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = &'a Object> {
         self.objects.values().filter(move |object| !object.is_expired && object.is_of(policy))
-    }
-
-    pub(super) fn expired_objects_of<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = &'a Object> {
-        self.objects.values().filter(move |object| object.is_expired && object.is_of(policy))
     }
 
     /// The limits of a policy with an override; `None` if there is no such override, or it has no effect.

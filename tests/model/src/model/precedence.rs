@@ -37,12 +37,6 @@ pub struct Selected {
     pub override_name: Option<String>,
 }
 
-/// The limit of an override that has expired, and when it did, in seconds.
-pub struct Trial {
-    pub limit: u64,
-    pub expiry: u64,
-}
-
 pub fn keys_of(keys: &AccountKeys) -> Keys {
     keys.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
@@ -93,14 +87,7 @@ impl<'o> Candidate<'o> {
 impl Model {
     /// The overrides that have not expired, in the order that decides a tie. Some may not fit the policy.
     fn candidates<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = Candidate<'a>> {
-        let inline = (0..).zip(&policy.overrides).map(|(at, inline)| Candidate {
-            overridden: Overridden::Inline(at),
-            name: format!("overrides[{at}]"),
-            matches: &inline.matches,
-            priority: inline.priority,
-            expires_at: None,
-        });
-        inline.chain(self.objects_of(policy).map(Candidate::of))
+        inline_candidates(policy).chain(self.objects_of(policy).map(Candidate::of))
     }
 
     /// The override that applies to these values, among those that last beyond `after`.
@@ -119,7 +106,19 @@ impl Model {
     /// The keys that the accounts of a policy remember. A client's name already has the values of `countBy`, unless they
     /// are counted by network.
     pub(super) fn remembered_keys<'a>(&'a self, policy: &'a Policy) -> BTreeSet<&'a str> {
-        let tested = self.candidates(policy).flat_map(|it| it.matches).map(|condition| &condition.key);
+        self.keys_to_send(policy, None)
+    }
+
+    /// A report with a time also brings the keys that overrides tested then.
+    pub(super) fn keys_to_send<'a>(&'a self, policy: &'a Policy, time: Option<u64>) -> BTreeSet<&'a str> {
+        let inline = time.and_then(|time| self.policy_at(policy, time)).into_iter().flat_map(inline_candidates);
+        let ended = time.into_iter().flat_map(|time| self.ended_after(policy, time)).map(Candidate::of);
+        let tested = self
+            .candidates(policy)
+            .chain(inline)
+            .chain(ended)
+            .flat_map(|it| it.matches)
+            .map(|condition| &condition.key);
         let is_address = |key: &String| policy.options.addresses.iter().any(|address| address.key == *key);
         tested.filter(|key| !policy.count_by.contains(key) || is_address(key)).map(String::as_str).collect()
     }
@@ -148,32 +147,23 @@ impl Model {
         Some(Selected { limit, override_name: winner.map(|it| it.name) })
     }
 
-    /// The overrides that a client would have if they had not expired since this second.
-    pub(super) fn trials(&self, book: &Book, client: &[String], keys: Option<&Keys>, start: u64) -> Vec<Trial> {
-        let policy = &self.policies[&book.policy];
-        let value_of = |key: &str| value_in(book, client, keys, key);
-        let is_known = |key: &str| value_of(key).is_some() || (keys.is_some() && self.tests(policy, key));
-        let rank_of = |object: &Object| {
-            let expiry = object.definition.expires_at.filter(|expiry| *expiry > Date::from_seconds(start))?;
-            let rank = Candidate::of(object).rank(value_of)?;
-            let limits = applied(&object.definition, policy)?;
-            object.definition.matches.iter().all(|it| is_known(&it.key)).then_some((rank, expiry, limits))
-        };
-        let matching: Vec<_> = self.expired_objects_of(policy).filter_map(rank_of).collect();
-        let trial = |(rank, expiry, limits): &(Rank, Date, Vec<Limit>)| {
-            let beats_present = self.winner(policy, None, value_of).is_none_or(|(present, it)| match it.overridden {
-                Overridden::Inline(_) => *rank > present,
-                _ => *rank >= present,
-            });
-            let has_led = matching.iter().all(|(other, until, _)| other <= rank || until < expiry);
-            let limit = limits.iter().find(|limit| limit.name == book.name)?;
-            (beats_present && has_led).then_some(Trial { limit: limit.limit, expiry: expiry.seconds() })
-        };
-        matching.iter().filter_map(trial).collect()
-    }
-
-    fn tests(&self, policy: &Policy, key: &str) -> bool {
-        self.candidates(policy).flat_map(|it| it.matches).any(|condition| condition.key == key)
+    /// The limit that a request with these keys would have had in this second.
+    pub(super) fn limit_at(&self, book: &Book, client: &[String], keys: &Keys, time: u64) -> Option<u64> {
+        let policy = self.policy_at(&self.policies[&book.policy], time).filter(|_| self.remembers(time))?;
+        let inline = inline_candidates(policy).zip(policy.overrides.iter().map(|inline| inline.limits.clone()));
+        let objects = self
+            .objects_at(policy, time)
+            .into_iter()
+            .filter_map(|it| Some((Candidate::of(it), applied(&it.definition, policy)?)));
+        let matching = inline
+            .chain(objects)
+            .filter_map(|(it, limits)| Some((it.rank(|key| value_in(book, client, Some(keys), key))?, limits)));
+        let winner = matching.reduce(|first, next| if next.0 > first.0 { next } else { first });
+        let limits = winner.map_or_else(|| policy.limits.clone(), |(_, limits)| limits);
+        limits
+            .iter()
+            .find(|limit| Book::of((book.policy, policy), limit).as_ref() == Some(book))
+            .map(|limit| limit.limit)
     }
 
     /// The override that a client gets with these keys, also if its limit is retired.
@@ -186,4 +176,14 @@ impl Model {
 fn value_in<'a>(book: &Book, client: &'a [String], keys: Option<&'a Keys>, key: &str) -> Option<&'a str> {
     let counted = || book.keys.iter().position(|it| it == key).map(|at| &client[at]);
     keys.and_then(|keys| keys.get(key)).or_else(counted).map(String::as_str)
+}
+
+fn inline_candidates(policy: &Policy) -> impl Iterator<Item = Candidate<'_>> {
+    (0..).zip(&policy.overrides).map(|(at, inline)| Candidate {
+        overridden: Overridden::Inline(at),
+        name: format!("overrides[{at}]"),
+        matches: &inline.matches,
+        priority: inline.priority,
+        expires_at: None,
+    })
 }

@@ -51,7 +51,7 @@ pub fn lost_quorum(seed: u64) -> Report {
         cluster.world().network().heal();
         for _ in 0..2 {
             let began = Sim::now();
-            restore(&cluster, &backup, Some(PAUSE), 0).await;
+            Box::pin(restore(&cluster, &backup, Some(PAUSE), 0)).await;
             cluster.start(&[LATE]).await;
             let (node, old) = (cluster.node(chance::index(HOSTS.len())), cluster.node(LATE));
             assert_eq!(charge(&node, 1).await, Some(left - 1), "acknowledged hits are lost or counted twice");
@@ -105,7 +105,7 @@ pub fn old_holders_renew(seed: u64) -> Report {
         let error_seconds = if is_passed_on { [0, -20, -35, -400 * 86_400, 400 * 86_400][chance::index(5)] } else { 0 };
         // Nothing in the file shows that the clock is behind.
         backup.header.created_at = backup.header.as_of;
-        restore(&cluster, &backup, None, error_seconds).await;
+        Box::pin(restore(&cluster, &backup, None, error_seconds)).await;
 
         let (began, old_token) = (Sim::now(), clients[0].token.max(clients[1].token));
         while Sim::now() < began + Duration::from_secs(66) {

@@ -4,7 +4,7 @@
 use super::Account;
 use crate::base::date::SpentAt;
 use crate::tables::accounts::cover::PeriodPlan;
-use crate::tables::accounts::{AccountClock, ExpiredPlan, PeriodEdit, PeriodId};
+use crate::tables::accounts::{AccountClock, PeriodEdit, PeriodId};
 
 impl Account {
     /// Returns the result of `change`; `None` if the account has no such period.
@@ -31,21 +31,6 @@ impl Account {
     pub fn edit_newest<T>(&mut self, clock: AccountClock<'_>, change: impl FnOnce(&mut PeriodEdit<'_>) -> T) -> T {
         let open = self.open_charges(self.newest(), clock);
         self.stored.edit_newest(open, clock, change)
-    }
-
-    /// Gives a period that has just been created its former plans.
-    pub fn add_expired_plans(&mut self, period: PeriodId, expired: Vec<ExpiredPlan>) {
-        if expired.is_empty() {
-            return;
-        }
-        if period == self.newest_id() {
-            return self.stored.head_mut().newest.set_expired_plans(expired);
-        }
-        self.stored.try_change_history(|history| {
-            let tally = history.older.iter_mut().find(|tally| tally.number() == period.number)?;
-            tally.set_expired_plans(expired);
-            Some(())
-        });
     }
 
     /// Gives the newest period a plan.

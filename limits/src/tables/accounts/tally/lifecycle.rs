@@ -6,7 +6,6 @@ use crate::policy::calendar::Bounds;
 use crate::tables::accounts::PeriodCharges;
 use crate::tables::accounts::announced::AnnouncedThresholds;
 use crate::tables::accounts::cover::{Cover, PeriodPlan};
-use crate::tables::accounts::former_plans::{ExpiredPlan, FormerPlans};
 
 impl Tally {
     /// The first period of an account. It is a balance until it gets [bounds](Self::set_bounds).
@@ -85,11 +84,6 @@ impl Tally {
     /// Remembers that the plan with this limit was replaced at this second.
     pub(in crate::tables::accounts) fn add_former_plan(&mut self, limit: u64, replaced_at: u64) {
         self.former_plans.get_or_insert_default().add(limit, self.start, replaced_at);
-    }
-
-    /// For a period that has just been created.
-    pub(in crate::tables::accounts) fn set_expired_plans(&mut self, expired: Vec<ExpiredPlan>) {
-        self.former_plans = FormerPlans::of_expired(expired, self.start, self.limit).map(Box::new);
     }
 
     /// Keeps only what the row of a final period shows.

@@ -13,7 +13,7 @@ use super::plans::Sender;
 use super::settling::Part;
 use super::states::{ByCounter, Effect, Stated};
 use crate::model::decisions::Line;
-use crate::model::{Checked, Event, Model, Violation, ensure};
+use crate::model::{Checked, Model, Violation, ensure};
 
 impl Accounts {
     pub(super) fn attempted(&mut self, model: &Model, attempt: &Attempt, answer: &Attempted) -> Checked {
@@ -219,7 +219,8 @@ impl Accounts {
             format!("{state:?}: {:?}", self.all[&id])
         })?;
         let higher = placed.and_then(|placed| self.all[&id].higher_plan(model, placed, line));
-        self.reached.extend(higher.map(|_| Event::ReportUnderHigherPlan));
+        self.reached.extend(higher.map(|(_, event)| event));
+        let higher = higher.map(|(limit, _)| limit);
         let placed = placed.unwrap_or(serial);
         for serial in [serial, placed] {
             self.period_mut(id, serial).unwrap().has_overflow |= payer.is_some();
@@ -261,10 +262,7 @@ impl Accounts {
         let has_account = |charge: &Charge| charge.counters.iter().any(|id| self.account(*id).is_some());
         let mut own = charges.iter().filter(|charge| charge.policy == policy && !charge.counters.is_empty());
         let is_new = own.any(|charge| !has_account(charge));
-        // The amount of an overflow goes to its allowance.
-        let is_billed = |line: &Line| {
-            line.charge.is_report() && line.amount > 0 && !line.is_credit() && self.account(line.key.1).is_some()
-        };
+        let is_billed = |line: &Line| line.charge.is_report() && line.amount > 0 && self.account(line.key.1).is_some();
         let lines = self.lines(model, charges);
         let may_refuse = !lines.iter().any(is_billed) || lines.iter().any(|it| it.key.0 == policy && it.has_accounts);
         let is_right = is_new && may_refuse && model.is_memory_short;

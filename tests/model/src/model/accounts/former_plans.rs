@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::precedence::Trial;
-
 /// A period distinguishes this many former limits. Beyond that, the lowest counts as the next.
 const LIMITS_MAX: usize = 4;
 /// A customer may have a plan for this many seconds before the cluster learns of it.
@@ -22,21 +20,6 @@ struct Stay {
 pub struct FormerPlans(Vec<Stay>);
 
 impl FormerPlans {
-    /// For a new period with this start and limit: at each time the highest trial that had not expired yet, if that is higher.
-    pub fn of_trials(trials: &[Trial], start: u64, limit: u64) -> Self {
-        let mut plans = Self::default();
-        let mut remaining: Vec<_> = trials.iter().filter(|trial| trial.limit > limit).collect();
-        while let Some(highest) = remaining.iter().copied().max_by_key(|trial| (trial.limit, trial.expiry)) {
-            plans.leave(highest.limit, start, highest.expiry);
-            remaining.retain(|trial| trial.expiry > highest.expiry);
-        }
-        plans
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Notes that a period with this start has left a plan.
     pub fn leave(&mut self, limit: u64, start: u64, date: u64) {
         let from = self.0.last().map_or(start, |stay| stay.until);

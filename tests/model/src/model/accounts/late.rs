@@ -3,13 +3,12 @@
 use quorate_limits::{CounterId, Date};
 
 use super::amounts::Amounts;
-use super::former_plans::FormerPlans;
 use super::period::Period;
 use super::plans::RequestTerms;
 use super::{Account, Accounts};
-use crate::model::Model;
 use crate::model::decisions::Line;
 use crate::model::precedence::{Keys, bounded, keys_of};
+use crate::model::{Event, Model};
 
 impl Account {
     /// Whether a period with this end would still take late usage.
@@ -32,28 +31,26 @@ impl Account {
 
     /// A customer pays no more because a report is late. So one with a time gets the plan of that time, or the one that it names,
     /// if that is higher than the plan of the period with this serial.
-    pub(super) fn higher_plan(&self, model: &Model, serial: u64, line: &Line) -> Option<u64> {
+    pub(super) fn higher_plan(&self, model: &Model, serial: u64, line: &Line) -> Option<(u64, Event)> {
         let time = line.charge.time()?.seconds();
         let period = self.periods.iter().find(|period| period.serial == serial && period.end > 0)?;
         let known = if period.has_ended { &period.last_keys } else { &self.keys };
         let named = line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).filter(|keys| !keys.is_empty());
         let keys = named.and_then(|named| bounded(known.clone().into_iter().flatten().chain(keys_of(named)).collect()));
         let other = keys.filter(|keys| Some(keys) != known.as_ref());
-        let trial_of = |keys| model.trials(&self.book, &self.client, keys, time).iter().map(|it| it.limit).max();
-        let of_trial =
-            other.as_ref().and_then(|keys| trial_of(Some(keys))).filter(|it| Some(*it) > trial_of(known.as_ref()));
+        let of_rules = other.as_ref().or(known.as_ref()).and_then(|keys| {
+            let past = line.terms.iter().filter_map(|terms| terms.past_keys.as_deref()).flat_map(keys_of);
+            let all = bounded(keys.clone().into_iter().chain(past).collect());
+            model.limit_at(&self.book, &self.client, all.as_ref().unwrap_or(keys), time)
+        });
         let limit_of = |keys: Keys| model.select(&self.book, &self.client, Some(&keys)).map(|it| it.limit.limit);
         // A deal that the client has today, whatever it names, says nothing about that time.
         let of_keys =
             other.and_then(limit_of).filter(|limit| Some(*limit) > limit_of(known.clone().unwrap_or_default()));
         let of_time = period.former_plans.highest_at(time, model.reached);
-        of_keys.max(of_trial).max(of_time).filter(|limit| *limit > period.amounts.plan.limit)
-    }
-
-    /// A new period owes its client the trials that have ended since its start.
-    pub(super) fn earlier_trials(&self, model: &Model, new: &Period, keys: Option<&Keys>) -> FormerPlans {
-        let trials = if new.end > 0 { model.trials(&self.book, &self.client, keys, new.start) } else { Vec::new() };
-        FormerPlans::of_trials(&trials, new.start, new.amounts.plan.limit)
+        let event =
+            if of_rules > of_keys.max(of_time) { Event::PlanBeforeFirstRequest } else { Event::ReportUnderHigherPlan };
+        of_keys.max(of_rules).max(of_time).filter(|limit| *limit > period.amounts.plan.limit).zip(Some(event))
     }
 
     /// The period just before the open one, if the client was idle in it.
@@ -93,8 +90,7 @@ impl Accounts {
             return Some(period.serial);
         }
         self.periods += 1;
-        let former_plans = account.earlier_trials(model, &period, period.last_keys.as_ref());
-        account.periods.insert(account.periods.len() - 1, Period { serial: self.periods, former_plans, ..period });
+        account.periods.insert(account.periods.len() - 1, Period { serial: self.periods, ..period });
         Some(self.periods)
     }
 

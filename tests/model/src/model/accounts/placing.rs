@@ -13,7 +13,7 @@ use super::{Account, Accounts, kept_periods};
 use crate::SECOND;
 use crate::model::decisions::Line;
 use crate::model::reservations::attempt_of;
-use crate::model::{Checked, Event, Model, Violation, ensure};
+use crate::model::{Checked, Model, Violation, ensure};
 
 const HOUR: u64 = 3600;
 const DAY: u64 = 24 * HOUR;
@@ -208,9 +208,6 @@ impl Accounts {
         };
         ensure(is_right, "a period has wrong bounds", || format!("{new:?} at {today} by {calendar:?}: {account:?}"))?;
         note_end(&mut new, model);
-        let keys = terms.map_or(&account.keys, |terms| &terms.keys);
-        new.former_plans = account.earlier_trials(model, &new, keys.as_ref());
-        self.reached.extend((!new.former_plans.is_empty()).then_some(Event::TrialBeforeFirstRequest));
         account.periods.push(new);
         (account.may_be_gone, account.is_closed) = (false, false);
         Ok(())

@@ -1,0 +1,303 @@
+//! The earlier versions of policies with accounts and of their overrides, for reports that arrive after a change.
+//!
+//! A period knows only the plans that it has had since its first request. All dates are in seconds.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+
+use super::entry::OverrideEntry;
+use super::index::MatchIndex;
+use crate::base::codec;
+use crate::base::indexes::set_member;
+use crate::policy::conditions::KeyValue;
+use crate::policy::quota_override::{OverrideId, digest};
+use crate::policy::{Policy, PolicyKey, PolicyName};
+
+/// Longer than a month with the longest grace.
+const KEPT_SECONDS: u64 = 40 * 86_400;
+/// Beyond this memory, the namespace with the most loses its oldest version.
+const BYTES_MAX: u64 = 32 << 20;
+/// How many versions are dropped for their age while one log entry is applied.
+const DROPPED_MAX: usize = 128;
+/// The memory of a version in addition to its content, and that of its place in a list.
+const VERSION_BYTES: u64 = 128;
+const PLACE_BYTES: u64 = 32;
+/// The memory of a decoded policy for each byte of its encoding.
+const DECODED_FACTOR: u64 = 5;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum Version {
+    Override {
+        entry: OverrideEntry,
+        since: u64,
+    },
+    /// `None` while the policy did not exist, or had no calendar limit with accounts.
+    Policy(Arc<PolicyName>, Option<Arc<Policy>>),
+}
+
+/// The date at which a version ended, followed by a serial number. So versions are ordered by their ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct VersionId(u64);
+
+impl VersionId {
+    const PER_SECOND: u64 = 1 << 29;
+
+    fn first_at(end: u64) -> Self {
+        Self(end.saturating_mul(Self::PER_SECOND))
+    }
+
+    fn end(self) -> u64 {
+        self.0 / Self::PER_SECOND
+    }
+}
+
+/// A list of versions.
+#[derive(Serialize)]
+enum List<'a> {
+    Namespace(&'a str),
+    /// The versions of the policy itself.
+    Policy(PolicyKey),
+    /// The overrides of a policy with a condition on this key.
+    Testing(PolicyKey, &'a str),
+}
+
+impl List<'_> {
+    fn hash(&self) -> u64 {
+        digest(&codec::encode(self))
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct StoredHistory(Vec<(VersionId, Version)>);
+
+/// Everything follows from `versions`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct History {
+    versions: OrdMap<VersionId, Version>,
+    /// By the hash of a [`List`].
+    lists: OrdSet<(u64, VersionId)>,
+    index: MatchIndex,
+    /// The bytes of each namespace by the hash of its list, and the same pairs by bytes.
+    sizes: OrdMap<u64, u64>,
+    by_size: OrdSet<(u64, u64)>,
+    bytes: u64,
+    sum: u64,
+}
+
+impl History {
+    /// A hash of all versions.
+    pub fn sum(&self) -> u64 {
+        self.sum
+    }
+
+    pub fn to_stored(&self) -> StoredHistory {
+        StoredHistory(self.versions.iter().map(|(id, version)| (*id, version.clone())).collect())
+    }
+
+    pub(super) fn from_stored(stored: StoredHistory) -> Result<Self, &'static str> {
+        let mut history = Self::default();
+        for (id, version) in stored.0 {
+            history.index(id, &version, true).ok_or("an earlier override cannot be read")?;
+            if history.versions.insert(id, version).is_some() {
+                return Err("two earlier versions with the same id");
+            }
+        }
+        Ok(history)
+    }
+
+    /// Adds a version that has ended at this date.
+    pub(super) fn add(&mut self, version: Version, end: u64) {
+        let first = VersionId::first_at(end);
+        let last = self.versions.get_prev(&VersionId(first.0.saturating_add(VersionId::PER_SECOND - 1)));
+        let id = last.map_or(first, |(last, _)| first.max(VersionId(last.0.saturating_add(1))));
+        let Some(surplus) = self.index(id, &version, true) else { return };
+        self.versions.insert(id, version);
+        for id in surplus {
+            self.remove(VersionId(id.0));
+        }
+        while self.bytes > BYTES_MAX
+            && let Some(oldest) = self.by_size.get_max().and_then(|(_, list)| self.first_in(*list, VersionId(0)))
+        {
+            self.remove(oldest);
+        }
+    }
+
+    /// Drops versions that are too old, and those that ended at a wrong date in the future.
+    pub(super) fn drop_outdated(&mut self, reached: u64) {
+        for _ in 0..DROPPED_MAX.min(self.versions.len()) {
+            let outer = [self.versions.get_min(), self.versions.get_max()].map(|it| it.map(|(id, _)| *id));
+            let Some(id) = outer.into_iter().flatten().find(|id| !kept_dates(reached).contains(&id.end())) else {
+                break;
+            };
+            self.remove(id);
+        }
+    }
+
+    fn remove(&mut self, id: VersionId) {
+        if let Some(version) = self.versions.remove(&id) {
+            self.index(id, &version, false);
+        }
+    }
+
+    /// Adds a version to all indexes, or removes it. Returns the versions that must go to keep lookups bounded.
+    fn index(&mut self, id: VersionId, version: &Version, is_added: bool) -> Option<Vec<OverrideId>> {
+        let encoded = codec::encode(&(id, version));
+        let indexed_before = self.index.bytes();
+        let mut content_bytes = encoded.len() as u64;
+        let mut surplus = Vec::new();
+        let mut lists = Vec::new();
+        let namespace = match version {
+            Version::Policy(name, _) => {
+                content_bytes *= DECODED_FACTOR;
+                lists.push(List::Policy(PolicyKey::of(&name.namespace, &name.name)).hash());
+                List::Namespace(&name.namespace).hash()
+            }
+            Version::Override { entry, .. } => {
+                let definition = entry.definition()?;
+                let policy = PolicyKey::of(&definition.name.namespace, &definition.policy);
+                let place = (policy, OverrideId(id.0), entry.metadata()?.lead);
+                if self.index.index(place, &definition, is_added).is_err() {
+                    surplus = self.index.surplus(place, &definition);
+                }
+                lists.extend(definition.matches.iter().map(|condition| List::Testing(policy, &condition.key).hash()));
+                List::Namespace(&definition.name.namespace).hash()
+            }
+        };
+        lists.push(namespace);
+        for list in &lists {
+            set_member(&mut self.lists, (*list, id), is_added);
+        }
+        let index_bytes = indexed_before.abs_diff(self.index.bytes()) + PLACE_BYTES * lists.len() as u64;
+        self.count_bytes(namespace, VERSION_BYTES + content_bytes + index_bytes, is_added);
+        self.sum ^= digest(&encoded);
+        Some(surplus)
+    }
+
+    fn count_bytes(&mut self, namespace: u64, bytes: u64, is_added: bool) {
+        let before = self.sizes.remove(&namespace).unwrap_or(0);
+        let after = if is_added { before + bytes } else { before.saturating_sub(bytes) };
+        self.bytes = self.bytes + after - before;
+        self.by_size.remove(&(before, namespace));
+        if after > 0 {
+            self.sizes.insert(namespace, after);
+            self.by_size.insert((after, namespace));
+        }
+    }
+
+    fn first_in(&self, list: u64, from: VersionId) -> Option<VersionId> {
+        self.lists.get_next(&(list, from)).filter(|(other, _)| *other == list).map(|(_, id)| *id)
+    }
+
+    fn first_after(&self, list: &List<'_>, time: u64) -> Option<&Version> {
+        self.versions.get(&self.first_in(list.hash(), VersionId::first_at(time.saturating_add(1)))?)
+    }
+
+    pub(super) fn has_policy(&self, policy: PolicyKey) -> bool {
+        self.first_after(&List::Policy(policy), 0).is_some()
+    }
+
+    /// `None` if the policy had no accounts then.
+    pub(super) fn policy_at<'a>(&'a self, key: PolicyKey, present: &'a Policy, time: u64) -> Option<&'a Policy> {
+        match self.first_after(&List::Policy(key), time) {
+            Some(Version::Policy(_, policy)) => policy.as_deref(),
+            _ => Some(present),
+        }
+    }
+
+    /// Whether an override that has ended after this time had a condition on a key.
+    pub(super) fn has_tested(&self, policy: PolicyKey, key: &str, time: u64) -> bool {
+        self.first_after(&List::Testing(policy, key), time).is_some()
+    }
+
+    /// The ended overrides that were in force at this time, and may match. Some repeat.
+    pub(super) fn candidates_at(
+        &self,
+        policy: PolicyKey,
+        entries: &[KeyValue],
+        time: u64,
+    ) -> impl Iterator<Item = &OverrideEntry> {
+        let ids = self.index.candidates(policy, entries).map(|id| VersionId(id.0));
+        ids.filter(move |id| time < id.end()).filter_map(move |id| match self.versions.get(&id)? {
+            Version::Override { entry, since } if *since <= time => Some(entry),
+            _ => None,
+        })
+    }
+}
+
+/// The dates that the history covers.
+pub(super) fn kept_dates(reached: u64) -> RangeInclusive<u64> {
+    reached.saturating_sub(KEPT_SECONDS)..=reached
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::entry::Metadata;
+    use super::*;
+    use crate::log::overrides::{ALIKE_MAX, SHAPES_MAX};
+    use crate::policy::{Owner, ValueMatch};
+    use crate::testing::quota_override;
+
+    fn version(namespace: &str, value: ValueMatch) -> Version {
+        let mut definition = quota_override("a", "p", 1);
+        definition.name.namespace = namespace.to_owned();
+        definition.matches[0].value = value;
+        let metadata = Metadata {
+            id: OverrideId(1),
+            revision: 1,
+            owner: Owner::Api,
+            is_expired: false,
+            lead: None,
+            written_at: 0,
+        };
+        Version::Override { entry: OverrideEntry::new(&codec::encode(&definition), metadata), since: 0 }
+    }
+
+    fn ends(history: &History) -> Vec<u64> {
+        assert_eq!(History::from_stored(history.to_stored()).as_ref(), Ok(history));
+        history.versions.keys().map(|id| id.end()).collect()
+    }
+
+    #[test]
+    fn full_history_drops_the_oldest_versions_of_the_largest_namespace() {
+        let mut history = History::default();
+        history.add(version("small", ValueMatch::Any), 1);
+        for end in 2..=5 {
+            history.add(version("large", ValueMatch::Exact("a".repeat(9 << 20))), end);
+        }
+        assert_eq!(ends(&history), [1, 3, 4, 5]);
+    }
+
+    #[test]
+    fn many_edits_for_one_client_drop_only_its_own_versions() {
+        let mut history = History::default();
+        history.add(version("shop", ValueMatch::Prefix("quiet".to_owned())), 1);
+        for end in (2..).take(ALIKE_MAX + 1) {
+            history.add(version("shop", ValueMatch::Prefix("noisy".to_owned())), end);
+        }
+        assert_eq!(ends(&history)[..2], [1, 3]);
+    }
+
+    #[test]
+    fn shapes_are_bounded() {
+        let mut history = History::default();
+        for length in 0..=SHAPES_MAX {
+            history.add(version("shop", ValueMatch::Prefix("a".repeat(length))), 1);
+        }
+        assert_eq!(ends(&history).len(), SHAPES_MAX);
+    }
+
+    #[test]
+    fn old_and_future_versions_go_without_a_trace() {
+        let mut history = History::default();
+        for end in [1, 2, KEPT_SECONDS + 2, KEPT_SECONDS + 3] {
+            history.add(version("shop", ValueMatch::Any), end);
+        }
+        history.drop_outdated(KEPT_SECONDS + 2);
+        assert_eq!(ends(&history), [2, KEPT_SECONDS + 2]);
+        history.drop_outdated(3 * KEPT_SECONDS);
+        assert_eq!(history, History::default());
+    }
+}
