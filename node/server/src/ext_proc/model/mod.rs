@@ -44,6 +44,8 @@ const TOKENS_MAX: u64 = 10_000_000;
 const UNASKED: &str = "the tokens of this completion cannot be counted, because the rate limiter cannot add stream_options to \
                        its request; send uncompressed JSON that sets stream_options.include_usage if it streams, or set \
                        allowUnmetered in the binding";
+const UNSTREAMED_RUN: &str = "the tokens of a run can be counted only if it streams; send uncompressed JSON with \
+    \"stream\": true, or set allowUnmetered in the binding";
 
 /// Whitespace, or a part of a byte order mark.
 fn may_precede_json(byte: u8) -> bool {
@@ -94,6 +96,7 @@ impl ModelCall {
         match self.request.endpoint {
             _ if options.allows_unmetered => None,
             _ if lacks_usage => Some(UNASKED.to_owned()),
+            Endpoint::Run if self.prompt.may_lack_stream() => Some(UNSTREAMED_RUN.to_owned()),
             Endpoint::Responses if self.prompt.may_be_background() => {
                 Some(unmetered("a response in the background, or of a compressed request for one,"))
             }

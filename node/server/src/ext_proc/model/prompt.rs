@@ -20,6 +20,7 @@ pub(super) struct Prompt {
     /// The key that came last.
     key: Key,
     is_background: bool,
+    stream: StreamOption,
     has_file: bool,
     model: String,
 }
@@ -32,6 +33,15 @@ enum Form {
     Json,
     InString(JsonString),
     Other,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum StreamOption {
+    #[default]
+    Off,
+    On,
+    /// The first JSON value has ended without it. Some backends ignore what follows.
+    Missing,
 }
 
 #[derive(Default)]
@@ -48,6 +58,7 @@ enum Key {
     Other,
     OfFile,
     Background,
+    Stream,
     Model,
 }
 
@@ -90,6 +101,9 @@ impl Prompt {
         // Backends take much for true, such as `1` and `"yes"`.
         self.is_background |=
             self.previous == b':' && self.key == Key::Background && !matches!(byte, b'f' | b'n' | b'0');
+        if self.previous == b':' && self.key == Key::Stream && self.stream != StreamOption::Missing {
+            self.stream = if byte == b't' { StreamOption::On } else { StreamOption::Off };
+        }
         self.has_file |= self.key == Key::OfFile && self.previous == b'"' && byte != b':' && self.string.is_left_out;
         if self.key == Key::Model && self.previous == b'"' && byte != b':' {
             self.model = unescaped(&self.string.start).unwrap_or_default();
@@ -110,6 +124,9 @@ impl Prompt {
             b'0'..=b'9' if matches!(self.previous, b'[' | b',') => self.text_bytes += BYTES_PER_TOKEN,
             _ => {}
         }
+        if self.depth == 0 && self.stream == StreamOption::Off {
+            self.stream = StreamOption::Missing;
+        }
         self.previous = byte;
     }
 
@@ -119,6 +136,7 @@ impl Prompt {
         self.key = match unescaped.as_ref().map_or(&written[..], String::as_bytes) {
             b"model" if self.depth == 1 => Key::Model,
             b"background" if self.depth == 1 => Key::Background,
+            b"stream" if self.depth == 1 => Key::Stream,
             key if FILE_KEYS.iter().any(|name| name.as_bytes() == key) => Key::OfFile,
             _ => Key::Other,
         };
@@ -143,6 +161,11 @@ impl Prompt {
 
     pub fn body_bytes(&self) -> u64 {
         self.body_bytes
+    }
+
+    /// Whether it has ended without `stream: true`, or cannot be read.
+    pub fn may_lack_stream(&self) -> bool {
+        self.form == Form::Other || self.stream == StreamOption::Missing
     }
 
     /// Whether it has `background: true`, with which the response comes before the usage; or cannot be read, and so may have that.

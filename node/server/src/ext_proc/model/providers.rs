@@ -254,6 +254,7 @@ pub(super) mod level_6 {
 
     /// Gemini's file search, and the Assistants API.
     pub const FREE_PATHS: &[&str] = &["/fileSearchStores", "/assistants", "/threads"];
+    pub const RUN_PATHS: &[&str] = &["/runs", "/submit_tool_outputs"];
     pub const REALTIME_PATHS: &[&str] = &[
         "/realtime",
         "/realtimeapi/sessions",

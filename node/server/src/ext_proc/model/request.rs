@@ -43,6 +43,10 @@ pub(super) enum Endpoint {
     Batch,
     /// It starts a WebRTC session, or returns the key for one. Its tokens never pass the gateway.
     Realtime,
+    /// A run of the Assistants API. Unless it streams, its usage comes only with a later GET.
+    Run,
+    /// A prediction of Replicate, which is polled too.
+    Prediction,
     #[default]
     Other,
 }
@@ -71,6 +75,10 @@ impl ModelRequest {
             () if ends_with(&BATCH_PATHS) => Endpoint::Batch,
             () if level.corrects_model_usage() && ends_with(level_6::FREE_PATHS) => Endpoint::Free,
             () if level.corrects_model_usage() && ends_with(level_6::REALTIME_PATHS) => Endpoint::Realtime,
+            () if level.corrects_model_usage() && path.contains("/threads/") && ends_with(level_6::RUN_PATHS) => {
+                Endpoint::Run
+            }
+            () if level.corrects_model_usage() && ends_with(&["/predictions"]) => Endpoint::Prediction,
             () => Endpoint::Other,
         };
         let is_signed = headers.all("authorization").any(|value| value.starts_with(b"AWS4-"))
@@ -90,6 +98,7 @@ impl ModelRequest {
             _ if options.allows_unmetered => None,
             Endpoint::Upgrade => Some(unmetered("an upgraded connection, such as a WebSocket,")),
             Endpoint::Batch => Some(unmetered("a batch")),
+            Endpoint::Prediction => Some(unmetered("a prediction")),
             Endpoint::Realtime => Some(unmetered("a realtime session")),
             _ => None,
         }

@@ -247,6 +247,22 @@ fn work_whose_usage_no_response_reports_is_refused_unless_the_binding_allows_it(
     assert_eq!(refusals("/v1/realtime", &[("upgrade", "websocket")], ""), [true, false]);
     assert_eq!(refusals("/v1/realtime/client_secrets", &[], "{}"), [true, false]);
     assert_eq!(request_at(Level(5), "/v1/realtime/calls", &[]).refusal(&strict), None);
+    assert_eq!(refusals("/v1/models/a/b/predictions", &[], "{}"), [true, false]);
+    assert_eq!(request_at(Level(5), "/v1/predictions", &[]).refusal(&strict), None);
+    for path in ["/v1/threads/runs", "/v1/threads/a/runs", "/v1/threads/a/runs/b/submit_tool_outputs"] {
+        for polled in [
+            "{}",
+            r#"{}{"stream":true}"#,
+            r#"{"a":{"stream":true}}"#,
+            r#"{"stream":true,"stream":false}"#,
+            "\u{1f}compressed",
+        ] {
+            assert_eq!(refusals(path, &[], polled), [true, false], "{path} {polled}");
+        }
+        for streamed_or_unfinished in ["", r#"{"a":{}"#, r#"{"a":{},"stream": true}"#] {
+            assert_eq!(refusals(path, &[], streamed_or_unfinished), [false; 2], "{path} {streamed_or_unfinished}");
+        }
+    }
     assert_eq!(refusals("/v1/messages/batches/", &[], ""), [true, false]);
     assert_eq!(refusals("/v1/responses", &[], r#"{"b\u0061ckground" : true}"#), [true, false]);
     assert_eq!(
