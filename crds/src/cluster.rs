@@ -137,6 +137,7 @@ pub struct RateLimitClusterSpec {
     pub drain_delay: Option<Duration>,
     /// How long a pod waits after `drainDelay` for running responses, so that it charges their true costs. The grace
     /// period of the pods is both times, and 20s more. Absent: 2m, but 12s before generation 3 of the pod template.
+    /// With one replica, 2m means 12s, because Envoy may reach no pod meanwhile; any other value applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "1h")).message("is out of bounds; give 0s to 1h"))]
     pub stream_drain_timeout: Option<Duration>,

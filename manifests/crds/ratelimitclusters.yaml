@@ -2152,7 +2152,7 @@ spec:
                     type: string
                 type: object
               streamDrainTimeout:
-                description: 'How long a pod waits after `drainDelay` for running responses, so that it charges their true costs. The grace period of the pods is both times, and 20s more. Absent: 2m, but 12s before generation 3 of the pod template.'
+                description: 'How long a pod waits after `drainDelay` for running responses, so that it charges their true costs. The grace period of the pods is both times, and 20s more. Absent: 2m, but 12s before generation 3 of the pod template. With one replica, 2m means 12s, because Envoy may reach no pod meanwhile; any other value applies.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$

@@ -40,7 +40,7 @@ pub(super) async fn run(streams: &Streams, patience: Duration, hurry: &Notify) {
     streams.advance(StreamPhase::Drained);
 }
 
-async fn idle(streams: &Streams) {
+pub(super) async fn idle(streams: &Streams) {
     while streams.open() > 0 {
         sleep(POLL_INTERVAL).await;
     }

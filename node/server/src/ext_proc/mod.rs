@@ -78,6 +78,7 @@ pub struct ExternalProcessor {
     metrics: ExtProcMetrics,
     catch_all: CatchAllLog,
     logs_calls: bool,
+    drain_timeout: Duration,
     streams: Arc<Streams>,
     /// Ends the wait for open streams.
     hurry: Notify,
@@ -118,6 +119,7 @@ impl ExternalProcessor {
             metrics: own,
             catch_all: CatchAllLog::default(),
             logs_calls: settings.logs_calls,
+            drain_timeout: settings.drain_timeout,
             buffered: Arc::new(Semaphore::new(BUFFERED_BYTES_MAX)),
             edited: Arc::new(Semaphore::new(EDITED_BYTES_MAX)),
         });
@@ -137,6 +139,20 @@ impl ExternalProcessor {
             () = give_up => self.hurry.notify_one(),
         }
         open > 0
+    }
+
+    pub fn drain_timeout(&self) -> Duration {
+        self.drain_timeout
+    }
+
+    /// Goes on taking streams until none is open.
+    pub async fn serve_until_idle(&self, timeout: Duration) {
+        tracing::info!(
+            streams = self.streams.open(),
+            ?timeout,
+            "waiting for running responses; this is the only node, so it takes new streams meanwhile"
+        );
+        _ = tokio::time::timeout(timeout, drain::idle(&self.streams)).await;
     }
 
     pub fn has_streams(&self) -> bool {

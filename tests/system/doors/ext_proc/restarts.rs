@@ -185,12 +185,15 @@ async fn decommission(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_node_stays_ready_for_other_clients_while_it_waits() {
+async fn only_node_serves_all_clients_while_it_waits() {
     let scene = start(ClusterBuilder::new(1)).await;
     let node = scene.node();
     let call = open_calls(&scene, "long", 1).await.remove(0);
     node.signal(Signal::TERM);
     node.wait_for_log("waiting for running responses").await;
+    let later = open_calls(&scene, "later", 1).await.remove(0);
+    scene.model.finish("later");
+    later.body.collect().await.unwrap();
     Client::new(node.health()).get("/ready").await.unwrap().expect_status(200);
     periods(&mut node.admin_client(), "").await;
     scene.model.finish("long");
@@ -198,6 +201,7 @@ async fn only_node_stays_ready_for_other_clients_while_it_waits() {
     assert!(node.wait_for_exit(TIMEOUT).await.success());
     scene.cluster.start_nodes(..).await;
     assert_eq!(scene.tokens_of(&call.key).await, call.tokens);
+    assert_eq!(scene.tokens_of(&later.key).await, later.tokens);
 }
 
 #[tokio::test(flavor = "multi_thread")]
