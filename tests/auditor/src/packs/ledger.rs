@@ -245,8 +245,7 @@ impl Ledger {
 
     /// Ends the reservation with this index at `date`. It has used `amount`.
     pub fn settle(&mut self, index: usize, amount: i64, date: Date) {
-        let is_open = |key: &RowKey| date < self.closing(key.name, key.end) || self.reserved(*key) > 0;
-        for key in self.months.keys().copied().filter(is_open).collect::<Vec<_>>() {
+        for key in self.months.keys().copied().filter(|key| !self.is_final(*key)).collect::<Vec<_>>() {
             self.months.get_mut(&key).unwrap().was_open_at_settlement = true;
         }
         let held = self.reservations.remove(index);
@@ -279,6 +278,7 @@ impl Ledger {
             self.month_start = self.month_end;
             self.month_end = self.offer.cycle.month_end(self.month_end);
         }
+        self.now = date;
         let due = |(_, held): &(usize, &Reservation)| held.expires <= date;
         while let Some((index, held)) = self.reservations.iter().enumerate().filter(due).min_by_key(|it| it.1.expires) {
             self.settle(
@@ -287,6 +287,5 @@ impl Ledger {
                 held.expires.max(running_from),
             );
         }
-        self.now = date;
     }
 }

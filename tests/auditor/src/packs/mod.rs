@@ -121,9 +121,11 @@ impl Year {
         format!("id-{}", self.ids)
     }
 
+    /// Stops where an expired reservation becomes used. A real leader writes a log entry then, and the driver's does not.
     fn wait_until(&mut self, date: Date) {
-        if date > self.ledger.now {
-            self.pass_until(date);
+        while date > self.ledger.now {
+            let ends = self.ledger.reservations.iter().map(|held| held.expires + MINUTE + MARGIN);
+            self.pass_until(ends.fold(date, Date::min));
             self.audit_rows(None);
         }
     }
