@@ -2,8 +2,7 @@
 //!
 //! A batch costs messages and flushes whatever its size, so a busy node should send few and full ones. But a node that waits
 //! for a slow disk or a distant leader has CPU time to spare, and a request that waits for an earlier batch misses a flush.
-//! So the more bytes are in flight, the longer the next batch collects requests. When nothing is in flight, it waits only
-//! if requests have just [overlapped](Pacer::note_overlap). So a lone request never does.
+//! So the more bytes are in flight, the longer the next batch collects requests. While little is in flight, it does not wait.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,12 +14,9 @@ use tokio::sync::Notify;
 
 /// The maximum number of batches in flight.
 pub const BATCHES_MAX: usize = 8;
-/// The bounds of the time between two batches that are in flight together.
+/// The bounds of the time between two batches. A shorter gap is left out, because a timer would round it up.
 const GAP_MIN: Duration = Duration::from_millis(1);
 const GAP_MAX: Duration = Duration::from_millis(4);
-/// The least time between two batches while requests overlap, and for how long after an overlap that applies.
-const SHARING_GAP: Duration = Duration::from_micros(1750);
-const SHARING_FOR: Duration = Duration::from_millis(10);
 /// The batches in flight are large if they have this many bytes together.
 const LARGE_BYTES: usize = 64 << 10;
 
@@ -42,7 +38,6 @@ struct Flight<P: Platform> {
     batches: usize,
     bytes: usize,
     last_sent: Instant<P>,
-    shares_until: Instant<P>,
     /// The time for which [`Pacer::turn`] waits.
     awaited: Option<Instant<P>>,
 }
@@ -50,13 +45,9 @@ struct Flight<P: Platform> {
 impl<P: Platform> Flight<P> {
     /// How long the next batch must wait. `None` if it must wait for another to end.
     fn wait(&self, pace: Pace, now: Instant<P>) -> Option<Duration> {
-        let least = if now < self.shares_until { SHARING_GAP } else { Duration::ZERO };
-        if self.batches == 0 {
-            return Some((self.last_sent + least).saturating_duration_since(now));
-        }
         let batches_max = if self.bytes < LARGE_BYTES { BATCHES_MAX } else { pace.large_max };
         let gap = pace.gap_per_kib.saturating_mul(u32::try_from(self.bytes).unwrap_or(u32::MAX)) / 1024;
-        let due = self.last_sent + gap.clamp(GAP_MIN, GAP_MAX).max(least);
+        let due = if gap < GAP_MIN { now } else { self.last_sent + gap.min(GAP_MAX) };
         (self.batches < batches_max).then(|| due.saturating_duration_since(now))
     }
 }
@@ -64,7 +55,7 @@ impl<P: Platform> Flight<P> {
 impl<P: Platform> Pacer<P> {
     pub fn new(pace: Pace) -> Arc<Self> {
         let now = P::now();
-        let flight = Mutex::new(Flight { batches: 0, bytes: 0, last_sent: now, shares_until: now, awaited: None });
+        let flight = Mutex::new(Flight { batches: 0, bytes: 0, last_sent: now, awaited: None });
         Arc::new(Self { pace, flight, changed: Notify::new() })
     }
 
@@ -92,11 +83,6 @@ impl<P: Platform> Pacer<P> {
         if is_due {
             self.changed.notify_waiters();
         }
-    }
-
-    /// Notes that a request has arrived before an earlier one was answered. So more are likely to come, and can share a batch.
-    pub fn note_overlap(&self) {
-        self.flight.lock().shares_until = P::now() + SHARING_FOR;
     }
 
     /// Counts a batch as in flight until the result is dropped.
@@ -141,27 +127,14 @@ mod tests {
     }
 
     #[test]
-    fn lone_batch_never_waits_and_the_gap_grows_with_the_bytes_in_flight() {
+    fn small_batches_never_wait_and_the_gap_grows_with_the_bytes_in_flight() {
         in_virtual_time(async {
             let pacer = Pacer::new(PACE);
-            for (bytes, micros) in [(30, 1000), (1024, 2000), (1536, 3000), (4 << 20, 4000)] {
+            for (bytes, micros) in [(30, 0), (511, 0), (512, 1000), (1024, 2000), (1536, 3000), (4 << 20, 4000)] {
                 assert_eq!(wait(&pacer).await, Some(0));
                 let _in_flight = pacer.send(bytes);
                 assert_eq!(wait(&pacer).await, Some(micros), "{bytes} bytes");
             }
-        });
-    }
-
-    #[test]
-    fn batches_keep_a_gap_only_for_a_moment_after_requests_have_overlapped() {
-        in_virtual_time(async {
-            let (pacer, mut waits) = (Pacer::new(PACE), Vec::new());
-            pacer.note_overlap();
-            for _ in 0..8 {
-                drop(pacer.send(30));
-                waits.push(wait(&pacer).await.unwrap());
-            }
-            assert_eq!(waits, [1750, 1750, 1750, 1750, 1750, 1750, 0, 0]);
         });
     }
 

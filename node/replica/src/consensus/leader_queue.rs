@@ -103,8 +103,6 @@ pub struct LeaderQueue<P: Platform> {
     queue: Mutex<Queue<P>>,
     filled: Arc<Notify>,
     pacer: Arc<Pacer<P>>,
-    /// Each part that awaits its outcome has a clone.
-    unanswered: Arc<()>,
     pauses: Pauses,
     refusing: AtomicBool,
     entries: AtomicU64,
@@ -121,7 +119,6 @@ impl<P: Platform> LeaderQueue<P> {
             pauses: Pauses::new(Arc::clone(&filled)),
             filled,
             pacer: Pacer::new(PACE),
-            unanswered: Arc::default(),
             refusing: AtomicBool::new(false),
             entries: AtomicU64::new(0),
             wait_times: QUEUE_SECONDS.histogram(),
@@ -176,11 +173,6 @@ impl<P: Platform> LeaderQueue<P> {
             }
             queue.push(QueuedPart { part, reply, since: P::now(), span: Span::current() });
         }
-        // Clients that take turns with a lock overlap, but each needs the entry of the one before.
-        if Arc::strong_count(&self.unanswered) > 1 && !self.consensus.state().is_awaited() {
-            self.pacer.note_overlap();
-        }
-        let _unanswered = Arc::clone(&self.unanswered);
         self.filled.notify_one();
         self.pacer.arrived();
         answer.await.unwrap_or_else(|_| Err(self.consensus.not_leader().into()))
