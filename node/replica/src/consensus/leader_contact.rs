@@ -43,6 +43,12 @@ impl<P: Platform> LeaderContact<P> {
         ((vote.node, vote.term) == (leader, term)).then(|| P::now().saturating_duration_since(at))
     }
 
+    /// How much is left of `span` since the last append of this term. All of it if there was none.
+    pub fn until_silent_for(&self, span: Duration, term: u64) -> Duration {
+        let heard = self.heard.lock().filter(|(vote, _)| vote.term == term);
+        heard.map_or(span, |(_, at)| (at + span).saturating_duration_since(P::now()))
+    }
+
     /// Whether an append arrived from the leader of that term within the last `span`.
     pub fn within(&self, span: Duration, leader: u64, term: u64) -> bool {
         self.silence(leader, term).is_some_and(|silence| silence <= span)

@@ -1,8 +1,9 @@
-//! Starts an election without waiting for the timers when the leader's process is gone.
+//! Starts an election without waiting for the timers when the leader's process or host is gone.
 //!
 //! Every voter keeps a connection to its leader open. A host closes the connections of a process that has ended, and
-//! refuses new ones. A voter that is refused, and hears nothing from the leader afterwards, is a *witness*. It asks the
-//! other voters for their evidence. If a majority are witnesses, the voter with the longest log becomes a candidate.
+//! refuses new ones. A voter that is refused, and hears nothing from the leader afterwards, is a *witness*. So is one that
+//! hears nothing for longer than the leader's lease. A witness asks the other voters for their evidence.
+//! If a majority are witnesses, the voter with the longest log becomes a candidate.
 //!
 //! This election skips the pre-vote and the leader's lease, as that of a leadership transfer does. Both only prevent
 //! needless elections, and here the majority of witnesses does that. No guarantee depends on them, because reads use
@@ -13,10 +14,10 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
-use openraft_rt::{AsyncRuntime as _, Instant as _};
+use openraft_rt::{AsyncRuntime as _, Instant as _, Select2};
 use quorate_node_network::transport::Lane;
 use quorate_node_platform::Platform;
 use quorate_node_storage::Vote;
@@ -37,6 +38,8 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 /// A voter that takes longer to send its evidence counts as absent. It is short, because a silent voter delays each
 /// round by as much. The last pause is added, so that later rounds also work over slow links.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_millis(40);
+/// The same after a silence. The timers follow soon, so the first round must work between regions too.
+const EVIDENCE_TIMEOUT_AFTER_SILENCE: Duration = Duration::from_millis(300);
 /// How long a witness gives way to a better candidate that is not a witness yet. Otherwise both could become candidates
 /// within milliseconds, and split the votes.
 const GIVE_WAY_FOR: Duration = Duration::from_millis(30);
@@ -83,21 +86,29 @@ impl<P: Platform> Consensus<P> {
         let mut pause = Duration::ZERO;
         loop {
             let opened = P::now();
-            let error = self.link.watch(leader.node).await;
+            let event =
+                P::Rt::select2(Box::pin(self.link.watch(leader.node)), Box::pin(self.silence(leader.term))).await;
             let ended = P::now();
-            // A leader that has too many connections accepts this one before it closes it, which is another error.
-            let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
-            if is_refused {
-                self.leader_contact.note_refusal(leader.term);
-            }
-            let was_stable = !is_refused && ended.saturating_duration_since(opened) >= STABLE_AFTER;
-            pause = if was_stable { Duration::ZERO } else { longer(pause) };
+            let mut timeout = EVIDENCE_TIMEOUT;
+            pause = match event {
+                // A leader that has too many connections accepts this one before it closes it, which is another error.
+                Select2::First(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                    self.leader_contact.note_refusal(leader.term);
+                    longer(pause)
+                }
+                Select2::First(_) if ended.saturating_duration_since(opened) >= STABLE_AFTER => Duration::ZERO,
+                Select2::First(_) => longer(pause),
+                Select2::Second(()) => {
+                    timeout = EVIDENCE_TIMEOUT_AFTER_SILENCE;
+                    PAUSE.0
+                }
+            };
             P::sleep(pause).await;
             // A process that has restarted accepts connections again, but it no longer leads. So only an append
             // withdraws the evidence.
-            while self.leader_contact.is_refused(leader.term) {
+            while self.is_witness(leader.term) {
                 let gives_way = P::now().saturating_duration_since(ended) < GIVE_WAY_FOR;
-                if self.should_stand(leader, gives_way, EVIDENCE_TIMEOUT + pause).await && self.stand(leader).await {
+                if self.should_stand(leader, gives_way, timeout, pause).await && self.stand(leader).await {
                     return;
                 }
                 pause = longer(pause);
@@ -106,24 +117,54 @@ impl<P: Platform> Consensus<P> {
         }
     }
 
+    /// Waits until the leader of this term has been silent for longer than its lease.
+    async fn silence(&self, term: u64) {
+        loop {
+            match self.leader_contact.until_silent_for(self.witness_after, term) {
+                Duration::ZERO => return,
+                left => P::sleep(left).await,
+            }
+        }
+    }
+
+    fn is_witness(&self, term: u64) -> bool {
+        self.leader_contact.is_refused(term) || self.leader_contact.until_silent_for(self.witness_after, term).is_zero()
+    }
+
     /// What this node knows of its leader; `None` if consensus has stopped.
     pub(super) async fn evidence(&self) -> Option<Evidence> {
         // Not from the metrics, which lack the appends that openraft has yet to process.
         let read = self.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
         let (vote, last) = read.await.ok()?;
         let term = vote.leader_id.term;
-        Some(Evidence { term, last: last.map(Convert::convert), is_witness: self.leader_contact.is_refused(term) })
+        Some(Evidence { term, last: last.map(Convert::convert), is_witness: self.is_witness(term) })
     }
 
-    /// Collects the evidence of the voters within `limit`, and returns whether it makes this node the candidate.
-    async fn should_stand(&self, leader: Vote, gives_way: bool, limit: Duration) -> bool {
+    /// Collects the evidence of the voters, and returns whether it makes this node the candidate.
+    async fn should_stand(&self, leader: Vote, gives_way: bool, timeout: Duration, pause: Duration) -> bool {
         let (me, membership) = (self.link.me(), self.view().membership);
         let others = &membership.voters() - &BTreeSet::from([me, leader.node]);
         let asked = others.into_iter().map(|id| async move {
-            let answer = self.link.call(id, Kind::Evidence, Lane::Control, &[], limit).await.ok()?;
+            let answer = self.link.call(id, Kind::Evidence, Lane::Control, &[], timeout + pause).await.ok()?;
             Some((id, decode(&answer).ok()?))
         });
-        let mut evidence: BTreeMap<u64, Evidence> = join_all(asked).await.into_iter().flatten().collect();
+        let mut answers: FuturesUnordered<_> = asked.collect();
+        let mut evidence = BTreeMap::<u64, Evidence>::new();
+        let could_stand = |evidence: &BTreeMap<u64, Evidence>| {
+            membership.is_majority(&evidence.keys().copied().chain([me]).collect())
+        };
+        while !could_stand(&evidence)
+            && let Some(answer) = answers.next().await
+        {
+            evidence.extend(answer);
+        }
+        // Other voters may have been lost with the leader.
+        let rest = async {
+            while let Some(answer) = answers.next().await {
+                evidence.extend(answer);
+            }
+        };
+        P::timeout(EVIDENCE_TIMEOUT + pause, rest).await;
         evidence.extend(self.evidence().await.map(|own| (me, own)));
         candidate(&membership, leader.term, &evidence, gives_way) == Some(me)
     }
@@ -132,12 +173,12 @@ impl<P: Platform> Consensus<P> {
     async fn stand(&self, leader: Vote) -> bool {
         let request = TransferLeaderRequest::<Types<P>>::new(leader.convert(), self.link.me(), None);
         let has_started = matches!(self.raft.handle_transfer_leader(request).await, Ok(Ok(())));
-        if has_started {
+        let id = format!("{:016x}", leader.node);
+        if has_started && self.leader_contact.is_refused(leader.term) {
             self.early_elections.fetch_add(1, Ordering::Relaxed);
-            info!(
-                leader = format!("{:016x}", leader.node),
-                "the leader refuses the connections of a majority of the voters; starting an election"
-            );
+            info!(leader = id, "the leader refuses the connections of a majority of the voters; starting an election");
+        } else if has_started {
+            info!(leader = id, "a majority of the voters has not heard from the leader; starting an election");
         }
         has_started
     }

@@ -177,6 +177,8 @@ pub struct Consensus<P: Platform> {
     receiver: Arc<Receiver<P>>,
     leader_contact: Arc<LeaderContact<P>>,
     early_elections: Arc<AtomicU64>,
+    /// After this long without an append, this node is a witness against its leader; see `leader_watch`.
+    witness_after: Duration,
     /// Whether the leader's queue has had no request for a long time, and has little to drop.
     is_quiet: Arc<AtomicBool>,
     /// After this long without a message from the leader, this node reports that there is no leader.
@@ -231,6 +233,8 @@ impl<P: Platform> Consensus<P> {
             receiver,
             leader_contact,
             early_elections,
+            // The margin is for a heartbeat that was sent just before the end of the lease.
+            witness_after: tuning.election_max + tuning.heartbeat / 2,
             is_quiet,
             silence_max,
         };

@@ -125,7 +125,7 @@ pub struct Evidence {
     pub term: u64,
     /// The voter's last log position.
     pub last: Option<LogId>,
-    /// Whether the leader of that term has refused the voter's connection, and sent no append since.
+    /// Whether the leader of that term has sent no append for longer than its lease, or since it refused the voter's connection.
     pub is_witness: bool,
 }
 

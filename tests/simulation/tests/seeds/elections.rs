@@ -1,4 +1,4 @@
-//! When a leader that refuses connections is replaced without the timers, and when it is not.
+//! When a leader that refuses connections or is silent is replaced without the timers, and when it is not.
 
 use std::io::ErrorKind::{ConnectionRefused, ConnectionReset};
 use std::time::Duration;
@@ -22,6 +22,8 @@ use super::{scenario_seeds, seeds};
 
 /// The documented time without a decision after the leader's process has ended.
 const FAILOVER_MAX: Duration = Duration::from_millis(200);
+/// The same after its host is lost, or its process frozen.
+const SILENT_FAILOVER_MAX: Duration = Duration::from_millis(750);
 const FOLLOWERS: [usize; 2] = [FOLLOWER, OTHER_FOLLOWER];
 
 /// Three hosts, and `LATER` that can join.
@@ -136,7 +138,7 @@ fn leader_of_five_crashes_one_election_is_enough_even_with_a_silent_voter() {
 }
 
 #[test]
-fn leaders_host_falls_silent_the_timers_replace_it_within_3_s() {
+fn leaders_host_falls_silent_decisions_resume_within_750_ms() {
     let outage = longest("from the loss of the leader's host until both other nodes decide", async |cluster| {
         let failover = async {
             cluster.world().cut_off(LEADER);
@@ -148,7 +150,77 @@ fn leaders_host_falls_silent_the_timers_replace_it_within_3_s() {
         };
         Box::pin(under_load(cluster, failover)).await
     });
-    assert!(outage < Duration::from_secs(3), "{outage:?}");
+    assert!(outage < SILENT_FAILOVER_MAX, "{outage:?}");
+}
+
+/// Freezes the leader, and returns how long it takes until these hosts decide. Its return must cause no second election.
+async fn freeze_leader(cluster: &Cluster, survivors: &[usize]) -> Duration {
+    let before = term(cluster);
+    assert!(cluster.run.world_handle().pause(LEADER, Duration::from_secs(3)));
+    let outage = timed(all_admit(cluster, survivors)).await;
+    sleep_ms(4000).await;
+    assert_eq!(term(cluster), before + 1);
+    outage
+}
+
+#[test]
+fn leader_of_five_freezes_one_election_is_enough_even_with_a_silent_voter() {
+    for (survivors, longest) in [(&[1, 2, 3, 4][..], SILENT_FAILOVER_MAX), (&[1, 2, 3], Duration::from_millis(850))] {
+        assert_passes(config::<2>, async |cluster| {
+            grow(cluster, &[3, 4], 5).await;
+            if !survivors.contains(&4) {
+                cluster.world().cut_off(4);
+            }
+            let outage = freeze_leader(cluster, survivors).await;
+            assert!(outage < longest, "{outage:?} with {survivors:?}");
+        });
+    }
+}
+
+#[test]
+fn leader_on_slow_links_stays_until_it_freezes() {
+    assert_passes(config::<0>, async |cluster| {
+        for from in HOSTS {
+            for to in HOSTS {
+                cluster.world().network().slow_down(from, to, Duration::from_millis(50));
+            }
+        }
+        assert_no_election(cluster).await;
+        let outage = freeze_leader(cluster, &FOLLOWERS).await;
+        assert!(outage < 2 * SILENT_FAILOVER_MAX, "{outage:?}");
+    });
+}
+
+#[test]
+fn any_hosts_pause_for_400_ms_there_is_no_election() {
+    assert_passes(config::<0>, async |cluster| {
+        let before = term(cluster);
+        for paused in [&[LEADER][..], &FOLLOWERS, &HOSTS] {
+            // A quiet leader sends fewer heartbeats.
+            for idle_ms in [0, 12_000] {
+                Sim::sleep(chance::millis(idle_ms, idle_ms + 200)).await;
+                for host in paused {
+                    assert!(cluster.run.world_handle().pause(*host, Duration::from_millis(400)));
+                }
+                assert_no_election(cluster).await;
+            }
+        }
+        assert_eq!(term(cluster), before);
+    });
+}
+
+#[test]
+fn followers_miss_the_leader_one_after_the_other_there_is_no_election() {
+    assert_passes(config::<0>, async |cluster| {
+        let before = term(cluster);
+        for follower in FOLLOWERS {
+            cluster.world().network().cut(LEADER, follower);
+            assert_no_election(cluster).await;
+            cluster.world().network().heal();
+            sleep_ms(1000).await;
+        }
+        assert_eq!(term(cluster), before);
+    });
 }
 
 #[test]
