@@ -160,7 +160,7 @@ chaos-operator: ## On the running test cluster, stop the operator before and aft
 bench: ## Measure the performance in about an hour; an estimate: RUNS=1 SECONDS=1; parts, as in docs/benchmarks.md: ONLY="peers times"
 	@for program in wrk:wrk $(if $(filter locks operator restart,$(or $(ONLY),locks)),etcd:etcd-server) \
 	$(if $(filter replay,$(or $(ONLY),replay)),goaccess:goaccess /usr/bin/time:time) \
-	$(if $(filter peers features ordinary writes times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
+	$(if $(filter peers features ordinary callers writes times redis,$(or $(ONLY),peers)),h2load:nghttp2-client redis-server:redis-server protoc:protobuf-compiler); do \
 	command -v "$${program%:*}" >/dev/null || { echo "== installing $${program#*:}"; \
 	sudo=$$([ "$$(id -u)" = 0 ] || echo sudo); \
 	$$sudo apt-get update && $$sudo apt-get install --yes "$${program#*:}"; }; done

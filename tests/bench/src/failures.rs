@@ -1,4 +1,4 @@
-//! Measures what clients notice when the leader ends under load, with TLS for clients and between the nodes.
+//! Measures what clients notice when the leader ends or freezes under load, with TLS for clients and between the nodes.
 
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Signal, TIMEOUT};
 use quorate_harness::load::{Load, LoadHistory};
@@ -13,7 +13,7 @@ const ADMISSIONS: u64 = 5000;
 
 pub async fn measure(options: Options) -> Result<Vec<Figure>, String> {
     let (cluster, mut figures) = (servers::start_encrypted(ClusterBuilder::new(3).exclusive()).await?, vec![]);
-    for (name, signal) in [("SIGKILL", Signal::KILL), ("SIGTERM", Signal::TERM)] {
+    for (name, signal) in [("SIGKILL", Signal::KILL), ("SIGTERM", Signal::TERM), ("SIGSTOP", Signal::STOP)] {
         let mut runs = vec![];
         for run in 1..=options.runs {
             println!("run {run} of {}: {name} to the leader", options.runs);
@@ -70,14 +70,21 @@ impl Failover {
         let limited = [LIMITED_PREFIX, LIMITED_LEASED_PREFIX].map(|prefix| start(prefix, 3));
         limited[1].wait_for_admitted(LIMIT / 10).await;
         leader.signal(signal);
-        leader.wait_for_exit(TIMEOUT).await;
+        if signal != Signal::STOP {
+            leader.wait_for_exit(TIMEOUT).await;
+        }
         load.wait_for_admitted(load.admitted() + ADMISSIONS).await;
+        if signal == Signal::STOP {
+            leader.signal(Signal::CONT);
+        }
         let (history, mut over_limit) = (load.stop().await, 0);
         for load in limited {
             load.wait_for_denied(load.denied() + LIMIT / 10).await;
             over_limit += load.stop().await.admitted().saturating_sub(LIMIT);
         }
-        leader.start();
+        if signal != Signal::STOP {
+            leader.start();
+        }
         cluster.wait_until_ready().await;
         let remaining = leader.client().check(&format!("{PREFIX}{id}")).await?.remaining_quota;
         let charged = HUGE_LIMIT - remaining.ok_or("the load matched no policy")?;

@@ -115,7 +115,9 @@ pub enum Part {
     Previous,
     /// CPU time, latency and memory at 100 and 1,000 decisions a second, next to the previous release, the floor and Redis.
     Ordinary,
-    /// Disk writes at these rates, on ext4 with a journal; needs root.
+    /// Latency over HTTP next to Redis, with fast and slow disks, and the rate of callers that wait for each response.
+    Callers,
+    /// Disk writes at the rates of `ordinary`, on ext4 with a journal; needs root.
     Writes,
     /// Memory after many lone log entries, next to the previous release.
     Growth,
@@ -186,6 +188,7 @@ impl Part {
             Self::Peers => peers::measure(options).await,
             Self::Previous => previous::measure(options, sizes.state, sizes.accounts).await,
             Self::Ordinary => ordinary::measure(options).await,
+            Self::Callers => ordinary::callers::measure(options).await,
             Self::Writes => ordinary::writes::measure(options).await,
             Self::Growth => ordinary::growth::measure().await,
             Self::Regions => latency::regions::measure(options).await,

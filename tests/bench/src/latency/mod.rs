@@ -24,7 +24,7 @@ const BUSY: Pace = Pace::Fixed(6000);
 /// Envoy's default timeout for the rate limit service, in milliseconds.
 const ENVOY_TIMEOUT: f64 = 20.0;
 /// What a network volume adds to a flush.
-const FLUSH_DELAY: Duration = Duration::from_millis(3);
+pub const FLUSH_DELAY: Duration = Duration::from_millis(3);
 /// In each direction.
 const LINK_DELAY: Duration = Duration::from_millis(1);
 

@@ -1,5 +1,6 @@
 //! Measures what a cluster costs at the rates that most have, next to others with the same guarantee.
 
+pub mod callers;
 pub mod growth;
 mod plain_load;
 mod sides;

@@ -1,9 +1,9 @@
-//! Sends requests to the floor or to Redis. Both take one request at a time on a connection, so there is a pool of them.
+//! Sends requests over HTTP/1.1 or to Redis. Both take one request at a time on a connection, so each target has a pool of them.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -15,7 +15,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy)]
 pub enum Protocol {
-    Floor,
+    Http,
     /// The cheapest command that counts, and `WAIT` for one replica.
     Redis,
 }
@@ -23,7 +23,7 @@ pub enum Protocol {
 impl Protocol {
     fn request(self, number: u32) -> String {
         match self {
-            Self::Floor => format!("POST /rate/increment?client_id={PREFIX}{number} HTTP/1.1\r\nHost: bench\r\n\r\n"),
+            Self::Http => format!("POST /rate/increment?client_id={PREFIX}{number} HTTP/1.1\r\nHost: bench\r\n\r\n"),
             Self::Redis => format!("INCR {PREFIX}{number}\r\nWAIT 1 0\r\n"),
         }
     }
@@ -31,7 +31,7 @@ impl Protocol {
     /// Whether this is a whole response that reports success. Any other ends in a timeout.
     fn is_success(self, response: &str) -> bool {
         match self {
-            Self::Floor => response.ends_with(r#"{"result":true}"#),
+            Self::Http => response.ends_with(r#"{"result":true}"#),
             Self::Redis => {
                 response.starts_with(':') && ["\r\n:1\r\n", "\r\n:2\r\n"].iter().any(|it| response.ends_with(it))
             }
@@ -39,23 +39,51 @@ impl Protocol {
     }
 }
 
-/// Returns the response times in milliseconds, sorted.
-pub async fn run(target: SocketAddr, protocol: Protocol, pace: Pace, span: Duration) -> Result<Vec<f64>, String> {
+/// Sends to the targets in turn. Returns the response times in milliseconds, sorted.
+pub async fn run(targets: Vec<SocketAddr>, protocol: Protocol, pace: Pace, span: Duration) -> Result<Vec<f64>, String> {
     arrivals::on_one_thread(async move || {
-        let free = Arc::new(Mutex::new(Vec::new()));
-        let call = |number| {
-            let free = Arc::clone(&free);
+        let pools: Vec<_> = targets.into_iter().map(|target| (target, Arc::new(Mutex::new(Vec::new())))).collect();
+        let pooled_call = |number| {
+            let (target, free) = pools[number as usize % pools.len()].clone();
             async move {
                 let stream = free.lock().unwrap().pop();
-                let exchange = tokio::time::timeout(RESPONSE_TIMEOUT, exchange(target, stream, protocol, number)).await;
-                let stream = exchange.map_err(|_| format!("{target} did not report success"))?;
-                free.lock().unwrap().push(stream.map_err(|error| format!("{target}: {error}"))?);
+                let stream = call(target, stream, protocol, number).await?;
+                free.lock().unwrap().push(stream);
                 Ok(())
             }
         };
-        arrivals::send(pace, span, call).await
+        arrivals::send(pace, span, pooled_call).await
     })
     .await
+}
+
+/// Each target gets a caller that waits for one response before it sends the next request. Returns the decisions per second of all.
+pub async fn rate_of_callers(targets: Vec<SocketAddr>, protocol: Protocol, span: Duration) -> Result<f64, String> {
+    arrivals::on_one_thread(async move || {
+        let began = Instant::now();
+        let callers = (0..).zip(targets).map(async |(number, target)| {
+            let mut stream = None;
+            let mut decisions = 0_u32;
+            while began.elapsed() < span {
+                stream = Some(call(target, stream, protocol, number).await?);
+                decisions += 1;
+            }
+            Ok::<_, String>(decisions)
+        });
+        let decisions: u32 = futures::future::try_join_all(callers).await?.into_iter().sum();
+        Ok(f64::from(decisions) / began.elapsed().as_secs_f64())
+    })
+    .await
+}
+
+async fn call(
+    target: SocketAddr,
+    open: Option<TcpStream>,
+    protocol: Protocol,
+    number: u32,
+) -> Result<TcpStream, String> {
+    let exchange = tokio::time::timeout(RESPONSE_TIMEOUT, exchange(target, open, protocol, number)).await;
+    exchange.map_err(|_| format!("{target} did not report success"))?.map_err(|error| format!("{target}: {error}"))
 }
 
 async fn exchange(

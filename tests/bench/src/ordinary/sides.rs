@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually};
+use quorate_harness::server::Server;
 
 use super::plain_load::{self, Protocol};
 use crate::latency::arrivals::Pace;
-use crate::latency::envoy_load;
 use crate::peers::redis::redis_cli;
 use crate::peers::servers::Peer;
 use crate::peers::start_floor;
@@ -28,12 +28,8 @@ pub struct Sides {
 
 pub struct Side {
     pub processes: Vec<Process>,
-    target: Target,
-}
-
-enum Target {
-    Nodes(Vec<SocketAddr>),
-    Leader(SocketAddr, Protocol),
+    targets: Vec<SocketAddr>,
+    protocol: Protocol,
 }
 
 impl Sides {
@@ -44,28 +40,36 @@ impl Sides {
         let nodes =
             [Side::of_cluster(&this, dirs, "this").await?, Side::of_cluster(&previous, dirs, "previous").await?];
         let floor = start_floor(dirs)?;
-        let mut redis = vec![];
-        for dir in dirs {
-            redis.push(Peer::DurableRedis.start(dir).await?);
-        }
-        for replica in &redis[1..] {
-            follow(replica.address, redis[0].address).await?;
-        }
+        let redis = start_redis(dirs, None).await?;
         let [this_side, previous_side] = nodes;
         let all = [
             this_side,
             previous_side,
             Side {
                 processes: floor.iter().map(ReferenceServer::process).collect(),
-                target: Target::Leader(floor[0].address, Protocol::Floor),
+                targets: vec![floor[0].address],
+                protocol: Protocol::Http,
             },
             Side {
                 processes: redis.iter().map(Process::of).collect(),
-                target: Target::Leader(redis[0].address, Protocol::Redis),
+                targets: vec![redis[0].address],
+                protocol: Protocol::Redis,
             },
         ];
         Ok(Self { all, _running: Box::new((this, previous, floor, redis)) })
     }
+}
+
+/// The primary comes first. `preloaded` is a library for `LD_PRELOAD`.
+pub async fn start_redis(dirs: [&Path; 3], preloaded: Option<&Path>) -> Result<Vec<Server>, String> {
+    let mut redis = vec![];
+    for dir in dirs {
+        redis.push(Peer::DurableRedis.start_with(dir, preloaded).await?);
+    }
+    for replica in &redis[1..] {
+        follow(replica.address, redis[0].address).await?;
+    }
+    Ok(redis)
 }
 
 /// Makes a Redis the replica of another, and waits until it has an append-only file again.
@@ -88,15 +92,12 @@ impl Side {
         }
         cluster.start_nodes(..).await;
         servers::put_policies(cluster.node(0).admin_client()).await?;
-        let target = Target::Nodes(cluster.nodes().iter().map(Node::grpc).collect());
-        Ok(Self { processes: servers::processes(cluster), target })
+        let targets = cluster.nodes().iter().map(Node::data).collect();
+        Ok(Self { processes: servers::processes(cluster), targets, protocol: Protocol::Http })
     }
 
     /// Returns the response times in milliseconds, sorted. Each request is for another client.
     pub async fn load(&self, pace: Pace, span: Duration) -> Result<Vec<f64>, String> {
-        match &self.target {
-            Target::Nodes(nodes) => envoy_load::run(nodes.clone(), pace, span).await,
-            Target::Leader(address, protocol) => plain_load::run(*address, *protocol, pace, span).await,
-        }
+        plain_load::run(self.targets.clone(), self.protocol, pace, span).await
     }
 }

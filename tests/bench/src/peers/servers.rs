@@ -35,11 +35,16 @@ pub enum Peer {
 impl Peer {
     /// Starts it, with data and log in a directory below `dir`, and waits until it accepts connections.
     pub async fn start(self, dir: &Path) -> Result<Server, String> {
+        self.start_with(dir, None).await
+    }
+
+    /// The same with a library for `LD_PRELOAD`.
+    pub async fn start_with(self, dir: &Path, preloaded: Option<&Path>) -> Result<Server, String> {
         let address = free_address()?;
         let dir = dir.join(format!("peer-{}", address.port()));
         create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         let mut command = command(self, address, &dir)?;
-        command.current_dir(&dir);
+        command.current_dir(&dir).envs(preloaded.map(|library| ("LD_PRELOAD", library)));
         Ok(Server::start(command, address, dir.join("log")).await)
     }
 }
