@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::entry::{EntryByName, Metadata, OverrideEntry, PreparedEntry};
-use super::{OverrideTable, OverridesSize};
+use super::{Moment, OverrideTable, OverridesSize};
 use crate::base::codec;
 use crate::base::date::Date;
 use crate::base::indexes::set_member;
-use crate::base::level::Level;
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
 use crate::log::overrides::{OverrideChange, OverrideOutcome, OverrideRefusal};
@@ -20,17 +19,6 @@ const EXPIRED_MAX: usize = 128;
 /// The memory of an entry in addition to its encoding, and that of its expiry.
 const ENTRY_BYTES: u64 = 88;
 const EXPIRY_BYTES: u64 = 32;
-
-/// The circumstances of a change.
-#[derive(Clone, Copy)]
-pub(crate) struct Moment<'a> {
-    pub policies: &'a PolicyTable,
-    pub now: ClusterTime,
-    pub date: Option<Date>,
-    /// As [`AccountClock::reached`](crate::tables::accounts::AccountClock::reached).
-    pub reached: u64,
-    pub level: Level,
-}
 
 impl OverrideTable {
     /// Applies a change as a whole, or refuses it as a whole.
