@@ -151,6 +151,9 @@ pub enum ErrorCode {
     /// No leader has confirmed that this node is up to date, so it sends no backup. Try again, or accept what the node
     /// has with `stale=true`.
     Unconfirmed,
+    /// The cluster has forgotten the plans at this report's `time`, and cannot tell how much of it was included. Nothing was
+    /// charged. Do not send it again. If the client owes anything for it, add that to its invoice or take it from its credit.
+    PlanForgotten,
 }
 
 impl ErrorCode {

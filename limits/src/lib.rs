@@ -71,8 +71,8 @@ pub use log::encoded::{
 pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
 pub use log::other_calendars::OtherCalendars;
 pub use log::outcome::{
-    Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, OverflowRole, PolicyConflict,
-    PolicyOutcome, Repeated, ReservationOutcome, Settled, SettledCosts, Total,
+    Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, OverflowRole, PlanForgotten,
+    PolicyConflict, PolicyOutcome, Repeated, ReservationOutcome, Settled, SettledCosts, Total,
 };
 pub use log::overrides::{OverrideChange, OverrideOutcome, OverrideRefusal};
 pub use log::part_outcome::{EncodedOutcomes, PartOutcome};

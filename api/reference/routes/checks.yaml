@@ -193,7 +193,7 @@ paths:
         '422':
           description: >-
             The report has an `id` and a `time`, and ids as old as that are [forgotten](../accounts.md#late-usage)
-            (`report_too_old`). Nothing was charged. Do not send it again.
+            (`report_too_old`). Or the plans of its `time` are (`plan_forgotten`). Nothing was charged. Do not send it again.
           content: *error
         '503':
           description: The report was not recorded, or that is unknown, even if the policies fail open. Retry with the same `id`.

@@ -255,7 +255,11 @@ impl DecisionContext<'_> {
         let placement = self.place(row, lead, open);
         let is_late = placement == Placement::Final;
         let period = if let Placement::Ended(period) = placement { period } else { open.account.newest_id() };
-        let plan = if is_late { None } else { self.plan_at_time(row, lead, open, period) };
+        let plan = if is_late { Ok(None) } else { self.plan_at_time(row, lead, open, period, amount) };
+        let plan = plan.unwrap_or_else(|forgotten| {
+            writes.accounts.forgotten = Some(forgotten);
+            None
+        });
         let account = &mut open.account;
         if plan.is_none() && period == account.newest_id() {
             return Added { drawn: self.add_to_account(charged, account, amount, payer, writes), is_late };

@@ -3,8 +3,11 @@
 use super::DecisionContext;
 use super::novelty::Novelty;
 use super::opening::{OpenAccount, has_older_keys};
+use crate::base::date::SpentAt;
 use crate::log::command::Charge;
+use crate::log::outcome::PlanForgotten;
 use crate::log::spending::AccountKeys;
+use crate::policy::Enforcement;
 use crate::policy::calendar::Bounds;
 use crate::tables::accounts::cover::PeriodPlan;
 use crate::tables::accounts::{PastTerms, PeriodId};
@@ -74,36 +77,45 @@ impl DecisionContext<'_> {
     /// The limit of another plan that may cover a report in this period: the one that the period had at the report's time, the one
     /// that a request with its keys would have got then, or the one that they select now, whichever is highest.
     /// Use from before a downgrade is no overage because it arrives after it.
+    ///
+    /// Fails if a forgotten plan may have covered more of the `amount`. A shadow policy must not keep others from billing it.
     pub(super) fn plan_at_time(
         &self,
         row: &PolicyRow,
         charge: &Charge,
         open: &OpenAccount<'_>,
         period: PeriodId,
-    ) -> Option<u64> {
-        let tally = open.account.period(period).filter(|tally| !tally.is_balance())?;
+        amount: u64,
+    ) -> Result<Option<u64>, PlanForgotten> {
+        let Some(tally) = open.account.period(period).filter(|tally| !tally.is_balance()) else { return Ok(None) };
         let plan_of = |keys: AccountKeys| {
             let selection = self.terms_source(row).select(open.book, &open.account.client_values(), &keys)?;
             Some(selection.limit.limit)
         };
         if !self.level.remembers_former_plans() {
-            return Some(plan_of(self.older_keys(charge, open)?)?.min(tally.highest_charged_plan()));
+            return Ok(self.older_keys(charge, open).and_then(plan_of).map(|it| it.min(tally.highest_charged_plan())));
         }
-        let time = charge.time()?.seconds();
+        let Some(time) = charge.time().map(SpentAt::seconds) else { return Ok(None) };
         let reached = self.account_clock().reached();
         let former = tally.former_plan_at(time, reached);
         let known = tally.keys(open.account.keys());
         // What the period's own keys select today may have begun after the period, as a deal for this client does.
         let is_due_to_report = |limit: &u64| Some(*limit) > plan_of(known.cloned().unwrap_or_default());
         let other = other_keys(charge, known);
-        let by_rules = other.as_ref().or(known).and_then(|keys| {
-            let all = charge.terms()?.past_keys.as_ref().and_then(|past| past.merged_with(keys));
+        let by_rules = other.as_ref().or(known).zip(charge.terms()).map_or(Ok(None), |(keys, terms)| {
+            let all = terms.past_keys.as_ref().and_then(|past| past.merged_with(keys));
             let client = open.account.client_values();
             self.terms_source(row).limit_at(open.book, &client, all.as_ref().unwrap_or(keys), time, reached)
         });
-        former
-            .max(by_rules.filter(|limit| *limit > tally.plan().limit))
-            .max(other.and_then(plan_of).filter(is_due_to_report))
+        let without_history = former.max(other.and_then(plan_of).filter(is_due_to_report));
+        // An open reservation may be settled with more than it has reserved.
+        let fits = open.account.open_charges(&tally, self.account_clock()).all.count == 0
+            && tally.total() + u128::from(amount) <= tally.plan().limit.max(without_history.unwrap_or(0)).into();
+        match by_rules {
+            Ok(limit) => Ok(without_history.max(limit.filter(|limit| *limit > tally.plan().limit))),
+            Err(_) if fits || row.policy.enforcement == Enforcement::Shadow => Ok(without_history),
+            Err(forgotten) => Err(forgotten),
+        }
     }
 }
 

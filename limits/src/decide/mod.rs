@@ -153,6 +153,10 @@ impl<'a> DecisionContext<'a> {
             writes.clear();
             return Err(Box::new(outcome));
         }
+        if let Some(forgotten) = writes.accounts.forgotten {
+            writes.clear();
+            return Err(Box::new(Outcome::PlanForgotten(forgotten)));
+        }
         // Most requests charge all their policies once, and need no more memory.
         if uncharged.is_empty() && !writes.list.iter().any(|write| write.repeated || write.growth() > 0) {
             return Ok(());

@@ -87,7 +87,7 @@ impl DecisionContext<'_> {
                 && !self.is_report(charges)
             {
                 left_out.policies.insert(policy);
-            } else if !self.spare_report(policy, charges, writes, left_out) {
+            } else if !self.spare_report(policy, charges, &prepaid, writes, left_out) {
                 return Some(policy);
             }
         }
@@ -97,7 +97,14 @@ impl DecisionContext<'_> {
 
     /// Keeps the full share of a policy from refusing a report that charges an existing account, by leaving out what needs room.
     /// Returns false for other requests, and if an enforced policy needs a new account, whose bill would be lost in silence.
-    fn spare_report(&self, policy: PolicyId, charges: &[Charge], writes: &mut Writes, left_out: &mut LeftOut) -> bool {
+    fn spare_report(
+        &self,
+        policy: PolicyId,
+        charges: &[Charge],
+        prepaid: &BTreeMap<PolicyId, bool>,
+        writes: &mut Writes,
+        left_out: &mut LeftOut,
+    ) -> bool {
         if !self.level.remembers_reports() || !self.is_report(charges) {
             return false;
         }
@@ -107,7 +114,6 @@ impl DecisionContext<'_> {
             writes.list.iter().filter(writes_account).partition(|write| self.is_account(write.policy, write.id));
         let is_enforced = self.table.row(policy).is_some_and(|row| row.policy.enforcement == Enforcement::Enforce);
         // After a rename of its allowance, a client has only its balance.
-        let prepaid = self.prepaid_policies(charges);
         let of_known_clients = new
             .iter()
             .filter(|write| self.level.spares_reports_after_renames() && prepaid.get(&write.policy) == Some(&true));

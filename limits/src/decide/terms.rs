@@ -4,6 +4,7 @@ use smallvec::SmallVec;
 
 use crate::base::date::Date;
 use crate::base::level::Level;
+use crate::log::outcome::PlanForgotten;
 use crate::log::spending::{AccountKeys, ClientValues};
 use crate::policy::conditions::{KeyValue, Specificity};
 use crate::policy::long_value;
@@ -102,17 +103,21 @@ impl TermsSource<'_> {
         keys: &AccountKeys,
         time: u64,
         reached: u64,
-    ) -> Option<u64> {
-        let rules = self.overrides.rules_at(self.row, time, reached)?;
+    ) -> Result<Option<u64>, PlanForgotten> {
         let entries = entries_of(book, client, keys);
+        let horizon = self.overrides.history().horizon(self.row.key, &entries, reached);
+        if time < horizon {
+            return Err(PlanForgotten { horizon: Date::from_seconds(horizon) });
+        }
+        let Some(rules) = self.overrides.rules_at(self.row, time, reached) else { return Ok(None) };
         let inline = best_inline(rules.policy, &entries, self.level);
-        let object = rules.best_object(&entries, self.level);
-        let limits = match (&object, inline) {
-            (Some((rank, limits)), _) if Some(*rank) > inline.map(|(rank, _)| rank) => limits,
-            (_, Some((_, index))) => &rules.policy.overrides.get(usize::from(index))?.limits,
-            _ => &rules.policy.limits,
+        let object = rules.best_object(&entries, self.level).filter(|(rank, _)| outranks(*rank, inline));
+        let limits = match (&object, inline.and_then(|(_, index)| rules.policy.overrides.get(usize::from(index)))) {
+            (Some((_, limits)), _) => limits,
+            (None, Some(inline)) => &inline.limits,
+            (None, None) => &rules.policy.limits,
         };
-        limits.iter().find(|limit| book.is_of(limit, &rules.policy.count_by)).map(|limit| limit.limit)
+        Ok(limits.iter().find(|limit| book.is_of(limit, &rules.policy.count_by)).map(|limit| limit.limit))
     }
 
     /// Whether the client of an account would get another override without the keys that it remembers.
@@ -130,7 +135,7 @@ impl TermsSource<'_> {
         let inline = best_inline(&self.row.policy, entries, self.level);
         let has_objects = self.overrides.revision_of(self.row) > 0;
         let object = has_objects.then(|| self.overrides.best(self.row, entries, self.after, self.level)).flatten();
-        match object.filter(|(rank, ..)| Some(*rank) > inline.map(|(rank, _)| rank)) {
+        match object.filter(|(rank, ..)| outranks(*rank, inline)) {
             Some((_, id, _)) => Overridden::Object(id),
             None => inline.map_or(Overridden::None, |(_, index)| Overridden::Inline(index)),
         }
@@ -149,4 +154,9 @@ fn best_inline(policy: &Policy, entries: &[KeyValue], level: Level) -> Option<(S
         Specificity::of(&inline.matches, inline.priority, entries, level).map(|rank| (rank, index))
     });
     ranked.reduce(|best, other| if other.0 > best.0 { other } else { best })
+}
+
+/// An inline override wins a tie with an object.
+fn outranks(object: Specificity, inline: Option<(Specificity, u16)>) -> bool {
+    inline.is_none_or(|(rank, _)| object > rank)
 }

@@ -8,7 +8,7 @@ use super::novelty::Novelty;
 use crate::base::key_positions::KeyPositions;
 use crate::base::step_count;
 use crate::log::command::CounterId;
-use crate::log::outcome::LimitState;
+use crate::log::outcome::{LimitState, PlanForgotten};
 use crate::policy::calendar::Calendar;
 use crate::policy::{Algorithm, PolicyId};
 use crate::tables::accounts::PeriodId;
@@ -62,6 +62,8 @@ pub(crate) struct AccountWrites {
     pub follow_ups: Vec<(PolicyId, CounterId, FollowUp)>,
     /// The accounts that would begin a period of a calendar whose bounds the request lacks.
     pub unresolved: Vec<(CounterId, Calendar)>,
+    /// Refuses the request.
+    pub(super) forgotten: Option<PlanForgotten>,
     /// The new accounts that are written only because they have [new keys](super::opening::OpenAccount::has_new_keys).
     pub only_for_keys: Vec<CounterId>,
     /// The states of the limits that were decided together with an earlier one of their charge. Each is taken in its turn.
@@ -103,7 +105,7 @@ impl Writes {
     #[inline]
     pub fn clear(&mut self) {
         let Self { list, positions, shared, squeezed, accounts, dropped } = self;
-        let AccountWrites { has_new, follow_ups, unresolved, only_for_keys, decided_early } = accounts;
+        let AccountWrites { has_new, follow_ups, unresolved, forgotten, only_for_keys, decided_early } = accounts;
         list.clear();
         positions.clear();
         *squeezed = false;
@@ -114,6 +116,7 @@ impl Writes {
             dropped.clear();
         }
         *has_new = false;
+        *forgotten = None;
         follow_ups.clear();
         only_for_keys.clear();
         decided_early.clear();

@@ -48,6 +48,14 @@ pub enum Outcome {
     Bindings(BindingOutcome),
     /// The request would begin periods whose bounds it lacks. It must bring them. Nothing was charged.
     OtherCalendars(Box<OtherCalendars>),
+    PlanForgotten(PlanForgotten),
+}
+
+/// A late report may exceed its period's plan, and the overrides or the policy of its time are lost. Nothing was charged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlanForgotten {
+    /// Its client's plans are known from this date on.
+    pub horizon: Date,
 }
 
 /// The maximum number of counters after a command that sets it.

@@ -174,6 +174,10 @@ impl Caller {
         }
         Some(reason)
     }
+
+    pub fn count_forgotten_plan(&self) {
+        self.metrics.forgotten_plans.inc();
+    }
 }
 
 /// The keys that a report lacks, and that overrides test in the policies with accounts that exempt it. An account supplies

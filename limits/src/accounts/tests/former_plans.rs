@@ -265,3 +265,43 @@ fn report_from_before_a_downgrade_is_covered_at_level_5_too() {
     world.report_at("2027-03-30T12:30:00Z", on_plan("pro", report("a", 20_000)));
     assert_eq!(used_and_drawn(&world.row()), [20_020, 0]);
 }
+
+fn assert_forgotten(world: &mut World, time: &str, amount: u64, horizon: &str) {
+    world.machine = StateMachine::decode(&world.bytes()).unwrap();
+    let command = world.command(&at(time, report("a", amount)));
+    let horizon = Date::parse(horizon).unwrap();
+    assert_eq!(world.send_resolved(&command), Outcome::PlanForgotten(crate::PlanForgotten { horizon }));
+}
+
+#[test]
+fn too_many_edits_refuse_only_that_clients_reports_beyond_its_plan() {
+    let mut world = shop_at_level(LATEST);
+    start_trial(&mut world);
+    world.advance_to("2027-03-30T18:00:00Z");
+    for edit in (0..=crate::log::overrides::ALIKE_MAX as u64).rev() {
+        world.put_overrides(vec![deal(FREE + edit, None)]);
+        world.advance(SECOND);
+    }
+    assert_forgotten(&mut world, "2027-03-30T17:59:59Z", FREE + 1, "2027-03-30T18:00:00Z");
+    world.report_at("2027-03-30T17:59:59Z", report("a", FREE));
+    assert_eq!(used_and_drawn(&world.row()), [FREE, 0]);
+    world.report_at("2027-03-30T18:00:00Z", report("a", 300));
+    assert_eq!(used_and_drawn(&world.row()), [FREE + 256, 44]);
+    assert!(!world.report_at("2027-03-30T17:59:59Z", report("b", 20_000)));
+}
+
+#[test]
+fn report_of_a_year_is_refused_only_for_a_forgotten_time() {
+    let mut world = shop_at_level(LATEST);
+    let mut policy = with_grace(86_400);
+    policy.overrides.clear();
+    policy.limits[0].calendar.as_mut().unwrap().period = crate::Period::Year;
+    policy.limits[0].window_ns = crate::Period::Year.nominal_ns();
+    world.put(policy);
+    world.put_overrides(vec![deal(2 * PRO, None)]);
+    world.advance_to("2027-04-01T00:00:00Z").put_overrides(vec![deal(PRO, Some("2027-06-01T00:00:00Z"))]);
+    world.advance_to("2027-06-02T00:00:00Z");
+    assert_forgotten(&mut world, "2027-03-31T00:00:00Z", 20_000, "2027-04-01T00:00:00Z");
+    world.report_at("2027-04-02T00:00:00Z", report("a", 20_000));
+    assert_eq!(used_and_drawn(&world.row()), [20_000, 0]);
+}

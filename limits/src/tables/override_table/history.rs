@@ -2,14 +2,14 @@
 //!
 //! A period knows only the plans that it has had since its first request. All dates are in seconds.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::entry::OverrideEntry;
-use super::index::MatchIndex;
+use super::horizons::{Horizons, StoredHorizons};
+use super::index::{MatchIndex, only_hash};
 use crate::base::codec;
 use crate::base::indexes::set_member;
 use crate::policy::conditions::KeyValue;
@@ -36,6 +36,29 @@ pub(super) enum Version {
     },
     /// `None` while the policy did not exist, or had no calendar limit with accounts.
     Policy(Arc<PolicyName>, Option<Arc<Policy>>),
+}
+
+impl Version {
+    /// The scope of the horizon that its loss advances.
+    fn scope(&self, loss: Loss) -> Option<u64> {
+        let definition = match self {
+            Self::Policy(name, _) => return Some(PolicyKey::of(&name.namespace, &name.name).0),
+            Self::Override { entry, .. } => entry.definition()?,
+        };
+        let policy = PolicyKey::of(&definition.name.namespace, &definition.policy);
+        Some(match loss {
+            Loss::OfPolicy => policy.0,
+            Loss::OfValues => only_hash(&definition).unwrap_or(policy.0),
+        })
+    }
+}
+
+/// Whose history is incomplete without a version.
+#[derive(Clone, Copy)]
+enum Loss {
+    OfPolicy,
+    /// Only for a version that later ones with the same values push out. They keep its shape in the index, and its keys in reports.
+    OfValues,
 }
 
 /// The date at which a version ended, followed by a serial number. So versions are ordered by their ends.
@@ -71,12 +94,13 @@ impl List<'_> {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct StoredHistory(Vec<(VersionId, Version)>);
+pub(crate) struct StoredHistory(Vec<(VersionId, Version)>, StoredHorizons);
 
-/// Everything follows from `versions`.
+/// The other fields follow from `versions` and `horizons`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct History {
     versions: OrdMap<VersionId, Version>,
+    horizons: Horizons,
     /// By the hash of a [`List`].
     lists: OrdSet<(u64, VersionId)>,
     index: MatchIndex,
@@ -88,17 +112,18 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// A hash of all versions.
+    /// A hash of all versions and horizons.
     pub fn sum(&self) -> u64 {
-        self.sum
+        self.sum ^ self.horizons.sum()
     }
 
     pub fn to_stored(&self) -> StoredHistory {
-        StoredHistory(self.versions.iter().map(|(id, version)| (*id, version.clone())).collect())
+        let versions = self.versions.iter().map(|(id, version)| (*id, version.clone()));
+        StoredHistory(versions.collect(), self.horizons.to_stored())
     }
 
     pub(super) fn from_stored(stored: StoredHistory) -> Result<Self, &'static str> {
-        let mut history = Self::default();
+        let mut history = Self { horizons: Horizons::from_stored(stored.1), ..Self::default() };
         for (id, version) in stored.0 {
             history.index(id, &version, true).ok_or("an earlier override cannot be read")?;
             if history.versions.insert(id, version).is_some() {
@@ -115,31 +140,38 @@ impl History {
         let id = last.map_or(first, |(last, _)| first.max(VersionId(last.0.saturating_add(1))));
         let Some(surplus) = self.index(id, &version, true) else { return };
         self.versions.insert(id, version);
-        for id in surplus {
-            self.remove(VersionId(id.0));
+        for other in surplus.into_iter().map(|other| VersionId(other.0)) {
+            self.remove(other, if other == id { Loss::OfPolicy } else { Loss::OfValues });
         }
         while self.bytes > BYTES_MAX
             && let Some(oldest) = self.by_size.get_max().and_then(|(_, list)| self.first_in(*list, VersionId(0)))
         {
-            self.remove(oldest);
+            self.remove(oldest, Loss::OfPolicy);
         }
     }
 
     /// Drops versions that are too old, and those that ended at a wrong date in the future.
     pub(super) fn drop_outdated(&mut self, reached: u64) {
+        let kept = reached.saturating_sub(KEPT_SECONDS)..=reached;
         for _ in 0..DROPPED_MAX.min(self.versions.len()) {
             let outer = [self.versions.get_min(), self.versions.get_max()].map(|it| it.map(|(id, _)| *id));
-            let Some(id) = outer.into_iter().flatten().find(|id| !kept_dates(reached).contains(&id.end())) else {
-                break;
-            };
-            self.remove(id);
+            let Some(id) = outer.into_iter().flatten().find(|id| !kept.contains(&id.end())) else { break };
+            self.remove(id, Loss::OfPolicy);
+        }
+        self.horizons.rewind_to(reached);
+    }
+
+    fn remove(&mut self, id: VersionId, loss: Loss) {
+        let Some(version) = self.versions.remove(&id) else { return };
+        self.index(id, &version, false);
+        if let Some(scope) = version.scope(loss) {
+            self.horizons.advance(scope, id.end());
         }
     }
 
-    fn remove(&mut self, id: VersionId) {
-        if let Some(version) = self.versions.remove(&id) {
-            self.index(id, &version, false);
-        }
+    /// The date since which no version is lost that may have applied to these entries.
+    pub fn horizon(&self, policy: PolicyKey, entries: &[KeyValue], reached: u64) -> u64 {
+        self.horizons.latest(self.index.hashes_of(policy, entries).chain([policy.0]), reached)
     }
 
     /// Adds a version to all indexes, or removes it. Returns the versions that must go to keep lookups bounded.
@@ -227,11 +259,6 @@ impl History {
     }
 }
 
-/// The dates that the history covers.
-pub(super) fn kept_dates(reached: u64) -> RangeInclusive<u64> {
-    reached.saturating_sub(KEPT_SECONDS)..=reached
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::entry::Metadata;
@@ -260,6 +287,11 @@ mod tests {
         history.versions.keys().map(|id| id.end()).collect()
     }
 
+    fn horizon(history: &History, namespace: &str, client: &str) -> u64 {
+        let key = &quota_override("a", "p", 1).matches[0].key;
+        history.horizon(PolicyKey::of(namespace, "p"), &[(key.as_str().into(), client.into())], KEPT_SECONDS + 2)
+    }
+
     #[test]
     fn full_history_drops_the_oldest_versions_of_the_largest_namespace() {
         let mut history = History::default();
@@ -268,6 +300,7 @@ mod tests {
             history.add(version("large", ValueMatch::Exact("a".repeat(9 << 20))), end);
         }
         assert_eq!(ends(&history), [1, 3, 4, 5]);
+        assert_eq!(["small", "large"].map(|namespace| horizon(&history, namespace, "a")), [0, 2]);
     }
 
     #[test]
@@ -278,6 +311,7 @@ mod tests {
             history.add(version("shop", ValueMatch::Prefix("noisy".to_owned())), end);
         }
         assert_eq!(ends(&history)[..2], [1, 3]);
+        assert_eq!(["quiet-1", "noisy-1"].map(|client| horizon(&history, "shop", client)), [0, 2]);
     }
 
     #[test]
@@ -287,17 +321,19 @@ mod tests {
             history.add(version("shop", ValueMatch::Prefix("a".repeat(length))), 1);
         }
         assert_eq!(ends(&history).len(), SHAPES_MAX);
+        assert_eq!(horizon(&history, "shop", &"a".repeat(SHAPES_MAX)), 1);
     }
 
     #[test]
-    fn old_and_future_versions_go_without_a_trace() {
+    fn old_and_future_versions_leave_only_a_horizon() {
         let mut history = History::default();
         for end in [1, 2, KEPT_SECONDS + 2, KEPT_SECONDS + 3] {
             history.add(version("shop", ValueMatch::Any), end);
         }
         history.drop_outdated(KEPT_SECONDS + 2);
         assert_eq!(ends(&history), [2, KEPT_SECONDS + 2]);
+        assert_eq!(horizon(&history, "shop", "a"), KEPT_SECONDS + 2);
         history.drop_outdated(3 * KEPT_SECONDS);
-        assert_eq!(history, History::default());
+        assert_eq!(History { horizons: Horizons::default(), ..history }, History::default());
     }
 }

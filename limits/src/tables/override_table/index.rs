@@ -169,10 +169,12 @@ impl MatchIndex {
 
     /// The overrides of a policy that may match, in no particular order, and some more than once.
     pub fn candidates(&self, policy: PolicyKey, entries: &[KeyValue]) -> impl Iterator<Item = OverrideId> {
-        self.shapes_of(policy)
-            .filter_map(move |shape| hash_of(policy, shape, entries))
-            .flat_map(|hash| self.under(hash))
-            .inspect(|_| step_count::add())
+        self.hashes_of(policy, entries).flat_map(|hash| self.under(hash)).inspect(|_| step_count::add())
+    }
+
+    /// The hashes of a descriptor by the shapes of a policy.
+    pub fn hashes_of(&self, policy: PolicyKey, entries: &[KeyValue]) -> impl Iterator<Item = u64> {
+        self.shapes_of(policy).filter_map(move |shape| hash_of(policy, shape, entries))
     }
 
     /// The overrides that share a place in the index with this one, as those with the same conditions do.
@@ -203,6 +205,12 @@ impl MatchIndex {
     fn under(&self, hash: u64) -> impl Iterator<Item = OverrideId> {
         self.hashes.get(hash).iter().copied()
     }
+}
+
+/// The hash under which an override is stored; `None` if it has a list, and so several.
+pub(super) fn only_hash(definition: &QuotaOverride) -> Option<u64> {
+    let [parts] = &combinations(&definition.matches, None)[..] else { return None };
+    Some(hash_of_parts(PolicyKey::of(&definition.name.namespace, &definition.policy), parts))
 }
 
 /// A key, a cut, and the part that the key's value must have there.

@@ -9,6 +9,7 @@ mod entry;
 mod facts;
 mod hashes;
 mod history;
+mod horizons;
 mod index;
 mod listing;
 mod moment;

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::entry::{Metadata, OverrideEntry};
-use super::history::{History, Version, kept_dates};
+use super::history::{History, Version};
 use super::{Moment, OverrideTable};
 use crate::base::date::Date;
 use crate::base::level::Level;
@@ -49,11 +49,7 @@ impl OverrideTable {
             with_periods(moment.policies, &definition.policy_name()).is_some()
                 || self.history.has_policy(PolicyKey::of(&definition.name.namespace, &definition.policy))
         };
-        if moment.level.remembers_former_plans()
-            && since < end
-            && kept_dates(moment.reached).contains(&end)
-            && is_needed()
-        {
+        if moment.level.remembers_former_plans() && since < end && is_needed() {
             self.history.add(Version::Override { entry: entry.clone(), since }, end);
         }
     }
@@ -82,16 +78,10 @@ impl OverrideTable {
         self.history.has_tested(row.key, key, time) || inline.any(|condition| condition.key == key)
     }
 
-    /// `None` if the history does not cover the time, or the policy had no accounts then.
+    /// `None` if the policy had no accounts then. Before the [horizon](History::horizon), the rules are incomplete.
     pub(crate) fn rules_at<'a>(&'a self, row: &'a PolicyRow, time: u64, reached: u64) -> Option<PastRules<'a>> {
         let policy = self.history.policy_at(row.key, &row.policy, time)?;
-        kept_dates(reached).contains(&time).then_some(PastRules {
-            policy,
-            overrides: self,
-            key: row.key,
-            time,
-            reached,
-        })
+        (time <= reached).then_some(PastRules { policy, overrides: self, key: row.key, time, reached })
     }
 }
 

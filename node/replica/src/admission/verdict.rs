@@ -434,6 +434,11 @@ pub enum UnavailableReason {
     #[error("the request is too large: with its counters and policies it takes at least {0}; send less at a time")]
     TooLarge(TooLarge),
     #[error(
+        "time: this report may exceed its period's plan, and the plans from before {0} are forgotten; nothing was charged. \
+         If the client owes anything for it, add that to its invoice or take it from its credit"
+    )]
+    PlanForgotten(Date),
+    #[error(
         "a member of this cluster runs an older release, or has just joined, and cannot accept policies of this size \
          or with these fields yet, nor such overrides, bindings, costs, reports or accounts; upgrade all members first"
     )]
@@ -461,6 +466,7 @@ impl UnavailableReason {
             | Self::CountersFull
             | Self::DiskFull
             | Self::OlderMembers
+            | Self::PlanForgotten(_)
             | Self::TooLarge(_) => false,
         }
     }

@@ -51,6 +51,7 @@ pub(crate) fn error(status: StatusCode, code: ErrorCode, error: impl Into<String
 pub(super) fn status_without_decision(reason: UnavailableReason) -> StatusCode {
     match reason {
         UnavailableReason::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+        UnavailableReason::PlanForgotten(_) => StatusCode::UNPROCESSABLE_ENTITY,
         UnavailableReason::Internal => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }

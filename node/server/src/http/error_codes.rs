@@ -25,6 +25,7 @@ impl HasCode for UnavailableReason {
             Self::CountersFull => ErrorCode::CountersFull,
             Self::DiskFull => ErrorCode::DiskFull,
             Self::TooLarge(_) => ErrorCode::TooLarge,
+            Self::PlanForgotten(_) => ErrorCode::PlanForgotten,
             Self::OlderMembers => ErrorCode::OlderMembers,
             Self::OutcomeLost | Self::Interrupted => ErrorCode::OutcomeUnknown,
             Self::Internal => ErrorCode::Internal,

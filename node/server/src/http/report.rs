@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckBody, ErrorCode, ReportBody, UnrecordedReason, parse_body, parse_time};
 use quorate_limits::{Request, RequestKey, ReservationOutcome, SpentAt};
-use quorate_node_replica::admission::ReportVerdict;
+use quorate_node_replica::admission::{ReportVerdict, Unavailable, UnavailableReason};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
 use super::check_json::{ANSWER_BYTES_USUAL, Granted, bounded, write_answer};
@@ -67,6 +67,10 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
             answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::MemoryFull, text)
         }
         Ok(Err(outcome)) => holds::respond(&outcome),
+        Err(Unavailable { reason: reason @ UnavailableReason::PlanForgotten(_), .. }) => {
+            doors.callers.count_forgotten_plan();
+            answer::unavailable(reason)
+        }
         Err(unavailable) => {
             let response = answer::unavailable(unavailable.reason);
             doors.callers.count(since, &Err(unavailable));

@@ -172,7 +172,8 @@ describe! { ACCOUNTS:
     /// total; beyond that, the oldest events are dropped.
     EVENTS_BYTES = GAUGE "quorate_events_bytes" [];
     /// Reports that no limit took, so that they are not billed. `reason` is `no_policy` (none matches), `exempt` (an
-    /// override exempts the client), `no_limit` (no matching limit takes its hits or any of its costs) or
+    /// override exempts the client), `no_limit` (no matching limit takes its hits or any of its costs),
+    /// `plan_forgotten` (it was refused, because the plans of its time are no longer known) or
     /// `exempt_without_keys` (it is exempt from accounts, but lacks keys that could select another override). See
     /// docs/guides/runbook.md#reports-are-not-recorded.
     UNRECORDED_REPORTS_TOTAL = COUNTER "quorate_unrecorded_reports_total" ["door", "reason"];

@@ -27,6 +27,7 @@ pub struct DoorMetrics {
     pub uncounted: UncountedRequests,
     /// By [`UnrecordedReason`].
     unrecorded_reports: [IntCounter; 4],
+    pub forgotten_plans: IntCounter,
     by_policy: Arc<PolicyCounters>,
     door: &'static str,
 }
@@ -47,6 +48,7 @@ impl Metrics {
             uncounted: UncountedRequests::new(&self.uncounted, door),
             unrecorded_reports: ["no_policy", "exempt", "no_limit", "exempt_without_keys"]
                 .map(|reason| self.unrecorded_reports.with_label_values(&[door, reason])),
+            forgotten_plans: self.unrecorded_reports.with_label_values(&[door, "plan_forgotten"]),
             by_policy: Arc::clone(&self.by_policy),
             door,
         }

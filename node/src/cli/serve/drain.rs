@@ -41,8 +41,8 @@ pub(super) async fn run(node: &Node<Tokio>, servers: Servers, signals: &mut Sign
             let is_in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
             let span = serving_time(servers.processor.drain_timeout(), is_in_pod);
             tokio::select! {
-            () = servers.processor.serve_until_idle(span) => {}
-            () = give_up.clone() => {}
+                () = servers.processor.serve_until_idle(span) => {}
+                () = give_up.clone() => {}
             }
         }
         servers.finish_streams(tokio::time::timeout(ONLY_NODE_CLOSED_MAX, give_up).map(drop)).await

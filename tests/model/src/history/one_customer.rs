@@ -36,6 +36,12 @@ impl History {
             let late = Scene::LateReport(PLANS[0], self.generator.one_of(&[1, 3, 5, 6]));
             scenes.extend([Scene::Delete, Scene::Trial, Scene::Wait(1), Scene::Trial, Scene::Wait(5), late]);
         }
+        if self.generator.happens(20) {
+            // A wrong date makes the cluster forget the trial.
+            let leap = self.generator.one_of(&[50, -3]) * 86_400;
+            scenes.extend([Scene::Delete, Scene::Trial, Scene::Wait(5), Scene::MoveDate(leap), Scene::MoveDate(-leap)]);
+            scenes.extend([Scene::LateReport(PLANS[0], 5); 4]);
+        }
         scenes.extend((0..200).map(|_| self.random_scene()));
         self.story = Some(Story::new(policy.clone(), scenes.into()));
         ("a price list", self.apply(Some(Command::ChangePolicies(PolicyChange::ReplaceAll(Owner::Api, vec![policy])))))

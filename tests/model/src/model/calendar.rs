@@ -125,6 +125,7 @@ impl Model {
                 |at: &u64| window.end > at.saturating_add_signed(offset) / SECOND + far(window.calendar.period);
             window.corrected_at = window.corrected_at.filter(is_far).or(is_set_back.then_some(now).filter(is_far));
         }
+        self.forget_history();
         self.expire_objects();
     }
 

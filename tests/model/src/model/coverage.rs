@@ -23,13 +23,19 @@ pub enum Event {
     UnusedAccountGoes,
     ReportUnderHigherPlan,
     PlanBeforeFirstRequest,
+    PlanForgotten,
     /// A period that is or was overdrawn has credit for some of what it has drawn.
     CreditCoversPart,
 }
 
 impl Event {
-    pub const OF_ACCOUNTS: [Self; 4] =
-        [Self::UnusedAccountGoes, Self::ReportUnderHigherPlan, Self::PlanBeforeFirstRequest, Self::CreditCoversPart];
+    pub const OF_ACCOUNTS: [Self; 5] = [
+        Self::UnusedAccountGoes,
+        Self::ReportUnderHigherPlan,
+        Self::PlanBeforeFirstRequest,
+        Self::PlanForgotten,
+        Self::CreditCoversPart,
+    ];
     pub const OF_LOCKOUTS: [Self; 13] = [
         Self::Block,
         Self::ShadowBlock,

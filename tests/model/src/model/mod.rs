@@ -140,6 +140,7 @@ impl Model {
         self.age_reports();
         self.keys.advance(now, self.offset);
         self.forget_uncalled();
+        self.forget_history();
         self.expire_objects();
         self.expire_reservations();
     }

@@ -74,7 +74,6 @@ impl Model {
     /// An override expires for good, whatever the date does afterwards.
     pub(super) fn expire_objects(&mut self) {
         self.expire_windows();
-        self.forget_history();
         let Some(date) = self.date() else { return };
         let is_due = |object: &Object| !object.is_expired && object.definition.expires_at.is_some_and(|at| at <= date);
         let due: Vec<_> = self.objects.values().filter(|it| is_due(it)).map(|it| it.definition.clone()).collect();
@@ -124,8 +123,8 @@ impl Model {
     /// Checks an outcome that sends a request back to its node.
     pub(super) fn check_outdated(&self, charges: &[Charge], outcome: &Outcome) -> Checked {
         match outcome {
-            // The model of accounts checks the latter.
-            Outcome::OverridesChanged { .. } | Outcome::OtherCalendars(_) => Ok(()),
+            // The model of accounts checks the last two.
+            Outcome::OverridesChanged { .. } | Outcome::OtherCalendars(_) | Outcome::PlanForgotten(_) => Ok(()),
             Outcome::CountersFull(policy) => self.check_full(charges, *policy),
             Outcome::OtherDate(date) if *date == self.date() && charges.iter().any(|it| self.needs_other_date(it)) => {
                 Ok(())

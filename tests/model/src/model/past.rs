@@ -15,20 +15,35 @@ pub struct Past {
     /// Without a policy for a time in which it billed no periods.
     policies: Vec<(u64, PolicyName, Option<Policy>)>,
     objects: Vec<(u64, Object)>,
+    /// For each policy, the ends of its forgotten versions, each with the earliest date that the cluster has had since.
+    forgotten: BTreeMap<PolicyName, BTreeMap<u64, u64>>,
     /// The policies that bill periods now.
     billing: BTreeMap<PolicyName, Policy>,
 }
 
 impl Model {
-    pub(super) fn remembers(&self, date: u64) -> bool {
+    fn remembers(&self, date: u64) -> bool {
         date <= self.reached && self.reached <= date + KEPT
     }
 
     pub(super) fn forget_history(&mut self) {
         let mut past = std::mem::take(&mut self.past);
-        past.policies.retain(|(end, ..)| self.remembers(*end));
-        past.objects.retain(|(end, _)| self.remembers(*end));
+        let policies =
+            past.policies.extract_if(.., |(end, ..)| !self.remembers(*end)).map(|(end, name, _)| (end, name));
+        let objects = past.objects.extract_if(.., |(end, _)| !self.remembers(*end));
+        for (end, name) in policies.chain(objects.map(|(end, it)| (end, it.definition.policy_name()))) {
+            past.forgotten.entry(name).or_default().insert(end, end);
+        }
+        for earliest in past.forgotten.values_mut().flat_map(BTreeMap::values_mut) {
+            *earliest = self.reached.min(*earliest);
+        }
         self.past = past;
+    }
+
+    /// The date from which nothing about a policy is forgotten. An end in the future was at a wrong date.
+    pub(super) fn horizon(&self, policy: PolicyId) -> u64 {
+        let Some(ends) = self.past.forgotten.get(&self.policies[&policy].name) else { return 0 };
+        ends.keys().last().filter(|end| **end <= self.reached).or(ends.values().max()).copied().unwrap_or(0)
     }
 
     /// Notes that these policies replace the present ones.
@@ -51,7 +66,7 @@ impl Model {
         let end = object.definition.expires_at.map_or(u64::MAX, Date::seconds).min(self.reached);
         let since = self.start_of(object);
         let mut billed = self.past.billing.keys().chain(self.past.policies.iter().map(|(_, name, _)| name));
-        if billed.any(|name| *name == object.definition.policy_name()) && since < end && self.remembers(end) {
+        if billed.any(|name| *name == object.definition.policy_name()) && since < end {
             let mut ended = object.clone();
             ended.since = since;
             self.past.objects.push((end, ended));

@@ -149,7 +149,7 @@ impl Model {
 
     /// The limit that a request with these keys would have had in this second.
     pub(super) fn limit_at(&self, book: &Book, client: &[String], keys: &Keys, time: u64) -> Option<u64> {
-        let policy = self.policy_at(&self.policies[&book.policy], time).filter(|_| self.remembers(time))?;
+        let policy = self.policy_at(&self.policies[&book.policy], time).filter(|_| time <= self.reached)?;
         let inline = inline_candidates(policy).zip(policy.overrides.iter().map(|inline| inline.limits.clone()));
         let objects = self
             .objects_at(policy, time)

@@ -469,6 +469,7 @@ impl Cluster {
                 Answer { full: Some(String::new()), ..Answer::of("507, no room") }
             }
             Outcome::Account(other) => Answer::of(format!("{other:?}")),
+            Outcome::PlanForgotten(_) => Answer::of("422, the plan is forgotten"),
             Outcome::Reset => Answer::of("reset"),
             other => panic!("a request that was just matched got {other:?}"),
         }

@@ -166,6 +166,7 @@ impl<'a, P: Platform> Round<'a, P> {
             matches!(action.operation, Operation::Reset(_)) || matched.charges.iter().any(|charge| charge.hits < 0);
         let stands = match outcome {
             Outcome::CountersFull(_) => return undecided(UnavailableReason::CountersFull),
+            Outcome::PlanForgotten(it) => return Some(Err(UnavailableReason::PlanForgotten(it.horizon).into())),
             Outcome::Rematch
             | Outcome::OverridesChanged { .. }
             | Outcome::OtherDate(_)

@@ -442,6 +442,32 @@ async fn report_says_whether_it_was_recorded_or_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn report_whose_plan_is_forgotten_is_refused_and_counted() {
+    let mut spec = plans();
+    spec["accounts"]["grace"] = "1h".into();
+    let shop = Shop::at_level(feature_level::LATEST, spec).await;
+    let time = shop.0.node.status().date.unwrap().to_string();
+    // The last round ends more versions for one client than the history keeps.
+    for limit in [5000, 4000, 500] {
+        let deal = |number: usize| {
+            let spec = json!({"policyRef": {"name": "p"}, "match": [{"key": "org", "exact": "a"}], "limits": [{"name": "year", "limit": limit}]});
+            json!({"apiVersion": "quorate.dev/v1alpha1", "kind": "QuotaOverride", "metadata": {"name": format!("deal-{number}")}, "spec": spec})
+        };
+        let batch = json!({"put": (0..130).map(deal).collect::<Value>()});
+        ok(&ask(&shop.0.admin, Method::POST, "/v1/overrides:batch", batch.to_string()).await);
+        // A version must last beyond the second in which it began.
+        tokio::time::sleep(Duration::from_millis(1500)).await;
+    }
+    for body in [json!({"hits": 600, "time": time}), json!({"hits": 600, "time": time, "id": "1"})] {
+        let answer = shop.post("/v1/report", "org=a", body).await;
+        assert_eq!((answer.status.as_u16(), &answer.json()["code"]), (422, &json!("plan_forgotten")), "{answer:?}");
+    }
+    shop.assert_metric(r#"quorate_unrecorded_reports_total{door="http",reason="plan_forgotten"} 2"#).await;
+    assert_eq!(shop.list("").await["periods"], json!([]));
+    ok(&shop.post("/v1/report", "org=b", json!({"hits": 2000, "time": time, "id": "1"})).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn report_is_repeated_whatever_the_order_of_its_entries_and_descriptors() {
     let shop = Shop::with(plans()).await;
     let report = async |entries: &str| shop.post("/v1/report", entries, json!({"hits": 100, "id": "1"})).await;

@@ -82,6 +82,11 @@ impl Amounts {
         self.used + self.reserved
     }
 
+    /// Whether the use with this amount can end beyond the plan, or beyond a higher one. A settlement can have any amount.
+    pub fn may_exceed(&self, higher: Option<u64>, amount: u64) -> bool {
+        self.can_be_settled || self.used + amount > higher.unwrap_or(self.plan.limit)
+    }
+
     /// Negative if it is overdrawn.
     pub fn left(&self) -> i64 {
         self.limit.cast_signed() + self.granted - self.total().cast_signed()

@@ -47,7 +47,7 @@ impl Accounts {
     }
 
     /// The lines of a request, with those on an existing account following the descriptor that leads.
-    fn lines(&self, model: &Model, charges: &[Charge]) -> Vec<Line> {
+    pub(super) fn lines(&self, model: &Model, charges: &[Charge]) -> Vec<Line> {
         model.lines_with_accounts(charges, |id| self.account(id).is_some())
     }
 
@@ -218,7 +218,7 @@ impl Accounts {
         ensure(is_late == placed.is_none(), "an answer is wrong about lateness", || {
             format!("{state:?}: {:?}", self.all[&id])
         })?;
-        let higher = placed.and_then(|placed| self.all[&id].higher_plan(model, placed, line));
+        let higher = placed.map_or(Ok(None), |placed| self.all[&id].higher_plan(model, placed, line, amount))?;
         self.reached.extend(higher.map(|(_, event)| event));
         let higher = higher.map(|(limit, _)| limit);
         let placed = placed.unwrap_or(serial);

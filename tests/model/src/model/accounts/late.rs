@@ -1,14 +1,14 @@
 //! The period that a report or an adjustment with a time belongs to.
 
-use quorate_limits::{CounterId, Date};
+use quorate_limits::{Charge, CounterId, Date, Enforcement, PlanForgotten, SpentAt};
 
 use super::amounts::Amounts;
 use super::period::Period;
-use super::plans::RequestTerms;
+use super::plans::{RequestTerms, Sender};
 use super::{Account, Accounts};
 use crate::model::decisions::Line;
 use crate::model::precedence::{Keys, bounded, keys_of};
-use crate::model::{Event, Model};
+use crate::model::{Checked, Event, Model, Violation, ensure};
 
 impl Account {
     /// Whether a period with this end would still take late usage.
@@ -31,14 +31,22 @@ impl Account {
 
     /// A customer pays no more because a report is late. So one with a time gets the plan of that time, or the one that it names,
     /// if that is higher than the plan of the period with this serial.
-    pub(super) fn higher_plan(&self, model: &Model, serial: u64, line: &Line) -> Option<(u64, Event)> {
-        let time = line.charge.time()?.seconds();
-        let period = self.periods.iter().find(|period| period.serial == serial && period.end > 0)?;
+    /// Nobody is billed by a guess: while that plan is forgotten, the known ones must include the `amount`.
+    pub(super) fn higher_plan(
+        &self,
+        model: &Model,
+        serial: u64,
+        line: &Line,
+        amount: u64,
+    ) -> Result<Option<(u64, Event)>, Violation> {
+        let period = self.periods.iter().find(|period| period.serial == serial && period.end > 0);
+        let Some((time, period)) = line.charge.time().map(SpentAt::seconds).zip(period) else { return Ok(None) };
         let known = if period.has_ended { &period.last_keys } else { &self.keys };
         let named = line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).filter(|keys| !keys.is_empty());
         let keys = named.and_then(|named| bounded(known.clone().into_iter().flatten().chain(keys_of(named)).collect()));
         let other = keys.filter(|keys| Some(keys) != known.as_ref());
-        let of_rules = other.as_ref().or(known.as_ref()).and_then(|keys| {
+        let is_forgotten = (other.is_some() || known.is_some()) && time < model.horizon(self.book.policy);
+        let of_rules = other.as_ref().or(known.as_ref()).filter(|_| !is_forgotten).and_then(|keys| {
             let past = line.terms.iter().filter_map(|terms| terms.past_keys.as_deref()).flat_map(keys_of);
             let all = bounded(keys.clone().into_iter().chain(past).collect());
             model.limit_at(&self.book, &self.client, all.as_ref().unwrap_or(keys), time)
@@ -50,7 +58,11 @@ impl Account {
         let of_time = period.former_plans.highest_at(time, model.reached);
         let event =
             if of_rules > of_keys.max(of_time) { Event::PlanBeforeFirstRequest } else { Event::ReportUnderHigherPlan };
-        of_keys.max(of_rules).max(of_time).filter(|limit| *limit > period.amounts.plan.limit).zip(Some(event))
+        let higher = of_keys.max(of_rules).max(of_time).filter(|limit| *limit > period.amounts.plan.limit);
+        let is_beyond = amount > 0 && period.amounts.may_exceed(higher, amount);
+        let is_guessed = is_forgotten && is_beyond && is_enforced(model, line);
+        ensure(!is_guessed, "a report is billed without the plan of its time", || format!("{time}: {period:?}"))?;
+        Ok(higher.zip(Some(event)))
     }
 
     /// The period just before the open one, if the client was idle in it.
@@ -78,7 +90,33 @@ impl Account {
     }
 }
 
+fn is_enforced(model: &Model, line: &Line) -> bool {
+    model.policies[&line.key.0].enforcement == Enforcement::Enforce
+}
+
 impl Accounts {
+    /// Only a report from before its policy's horizon may be refused, and only if it may exceed the plan of its period.
+    pub(super) fn forgotten(&mut self, model: &Model, charges: &[Charge], refusal: PlanForgotten) -> Checked {
+        let horizon = refusal.horizon.seconds();
+        let lines = self.lines(model, charges);
+        let is_early = |line: &&Line| {
+            model.horizon(line.key.0) == horizon && line.charge.time().is_some_and(|time| time.seconds() < horizon)
+        };
+        let may_exceed = |line: &Line| {
+            let own = lines.iter().filter(|other| other.key == line.key);
+            let amount: u64 = own.map(|it| it.amount.unsigned_abs()).sum();
+            let open = Period { amounts: self.standing_for(model, line, Sender::Report, 0), ..Period::default() };
+            let periods = self.possible_periods(model, line, &self.terms(model, line, Sender::Report), open);
+            // A refusal does not show what a new account would have taken over.
+            self.plain.contains(&line.key.1) || periods.iter().flatten().any(|it| it.amounts.may_exceed(None, amount))
+        };
+        let billing =
+            lines.iter().filter(|it| it.has_accounts && it.limit.calendar.is_some() && is_enforced(model, it));
+        let is_right = billing.filter(is_early).any(may_exceed);
+        self.reached.extend([Event::PlanForgotten]);
+        ensure(is_right, "a report is refused for its plan", || format!("{refusal:?} for {charges:?}"))
+    }
+
     /// Like [`Account::period_for`], but it creates the period and returns its serial.
     pub(super) fn place(&mut self, model: &Model, id: CounterId, terms: &RequestTerms) -> Option<u64> {
         let account = self.all.get_mut(&id).unwrap();

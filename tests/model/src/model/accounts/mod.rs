@@ -231,11 +231,13 @@ impl Accounts {
                 self.decided(model, charges, None, false, decision)
             }
             (Command::Decide { charges, .. }, Outcome::CountersFull(policy)) => self.refused(model, charges, *policy),
+            (Command::Decide { charges, .. }, Outcome::PlanForgotten(it)) => self.forgotten(model, charges, *it),
             (Command::Reset { charges, .. }, Outcome::Reset | Outcome::Decided(_)) => {
                 self.reset(model, charges, outcome)
             }
             (Command::Reservation(command), _) if let Some(attempt) = attempt_of(command) => match outcome {
                 Outcome::CountersFull(policy) => self.refused(model, &attempt.charges, *policy),
+                Outcome::PlanForgotten(it) => self.forgotten(model, &attempt.charges, *it),
                 Outcome::Reservation(ReservationOutcome::AlreadyReported(decision)) => {
                     self.repeated(model, &attempt.charges, decision)
                 }
