@@ -63,7 +63,6 @@ impl PlainChecks {
     }
 }
 
-#[inline]
 fn defaults() -> Request {
     Request { domain: CompactString::const_new(DEFAULT_DOMAIN), descriptors: SmallVec::new(), hits: one_hit() }
 }
@@ -98,7 +97,6 @@ impl<'a> Reader<'a> {
         }
     }
 
-    #[inline]
     fn entry(&mut self, descriptor: &mut Descriptor) -> Option<()> {
         let key = (self.token("{") && self.name(r#""key""#)).then(|| self.text())??;
         let value = (self.token(",") && self.name(r#""value""#)).then(|| self.text())??;
@@ -107,7 +105,6 @@ impl<'a> Reader<'a> {
     }
 
     /// A list of 1 to `max` items.
-    #[inline]
     fn list(&mut self, max: usize, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.token("[").then_some(())?;
         for _ in 0..max {
@@ -120,7 +117,6 @@ impl<'a> Reader<'a> {
     }
 
     /// A string without escapes.
-    #[inline]
     fn text(&mut self) -> Option<&'a str> {
         self.token("\"").then_some(())?;
         let length = self.rest().iter().position(|byte| ENDS_PLAIN_TEXT[usize::from(*byte)])?;
@@ -151,12 +147,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Takes a token after any spaces, if it is this one.
-    #[inline]
     fn token(&mut self, token: &str) -> bool {
         self.exactly(token) || (self.skip_spaces() && self.exactly(token))
     }
 
-    #[inline]
     fn exactly(&mut self, text: &str) -> bool {
         let is_there = self.rest().get(..text.len()) == Some(text.as_bytes());
         self.at += if is_there { text.len() } else { 0 };
@@ -164,7 +158,6 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns whether there were any.
-    #[inline]
     fn skip_spaces(&mut self) -> bool {
         let before = self.at;
         while matches!(self.rest().first(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
@@ -173,7 +166,6 @@ impl<'a> Reader<'a> {
         self.at > before
     }
 
-    #[inline]
     fn rest(&self) -> &'a [u8] {
         self.json.as_bytes().get(self.at..).unwrap_or_default()
     }

@@ -11,7 +11,6 @@ use crate::log::outcome::Decision;
 use crate::state::ReplicatedState;
 
 /// Stores what a denial changes, which is rarely anything. The `charges` of a partial request must have the fewest hits that it takes.
-#[inline]
 pub(crate) fn write_denial(state: &mut ReplicatedState, charges: &[Charge], denial: &Decision, is_partial: bool) {
     if charges.iter().any(Charge::sets_keys) {
         write_denied_accounts(state, charges, denial, is_partial);

@@ -133,7 +133,6 @@ fn accounts_of(state: &ReplicatedState, row: &PolicyRow, definition: &QuotaOverr
 }
 
 /// Refreshes a bounded number of accounts. Must end each log entry.
-#[inline]
 pub(crate) fn refresh_terms(state: &mut ReplicatedState) {
     if state.terms_pass.has_work() {
         refresh_next(state);

@@ -6,7 +6,6 @@ pub(crate) trait Minus {
 }
 
 impl Minus for u64 {
-    #[inline]
     #[cfg_attr(debug_assertions, track_caller)]
     fn minus(self, part: Self) -> Self {
         debug_assert!(part <= self, "the part {part} is larger than its whole {self}");
@@ -15,7 +14,6 @@ impl Minus for u64 {
 }
 
 impl Minus for u128 {
-    #[inline]
     #[cfg_attr(debug_assertions, track_caller)]
     fn minus(self, part: Self) -> Self {
         debug_assert!(part <= self, "the part {part} is larger than its whole {self}");

@@ -40,7 +40,6 @@ pub(crate) fn append<T: Serialize + ?Sized>(mut bytes: Vec<u8>, value: &T) -> Ve
     bytes
 }
 
-#[inline]
 pub(crate) fn append_to<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) {
     // See `encode`.
     let _ = postcard::serialize_with_flavor(value, Appender(bytes));
@@ -55,13 +54,11 @@ struct Appender<'a>(&'a mut Vec<u8>);
 impl postcard::ser_flavors::Flavor for Appender<'_> {
     type Output = ();
 
-    #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
         self.0.push(byte);
         Ok(())
     }
 
-    #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         if bytes.len() > NUMBER_BYTES_MAX {
             self.0.extend_from_slice(bytes);
@@ -94,7 +91,6 @@ pub(crate) fn decode_with<'a, T>(
 }
 
 /// Takes a value from the start of the bytes.
-#[inline]
 pub(crate) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> postcard::Result<T> {
     let (value, rest) = postcard::take_from_bytes(bytes)?;
     *bytes = rest;
@@ -132,7 +128,6 @@ pub(crate) fn take_number<T: From<u8> + DeserializeOwned>(bytes: &mut &[u8]) -> 
 }
 
 /// Takes the number of a variant, if it is this one.
-#[inline]
 pub(crate) fn take_kind(bytes: &mut &[u8], kind: u8) -> bool {
     let rest = bytes.split_first().filter(|(first, _)| **first == kind);
     rest.map(|(_, rest)| *bytes = rest).is_some()

@@ -98,7 +98,6 @@ impl ClusterDate {
 
     /// The first moment `since` a time at which the date went back to before this second, unless it has returned. The result
     /// is that moment by the present offset.
-    #[inline]
     pub(crate) fn went_back_before(&self, seconds: u64, since: ClusterTime) -> Option<Date> {
         if matches!(self.set_backs, SetBacks::Never) {
             return None;

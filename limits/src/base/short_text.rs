@@ -1,7 +1,6 @@
 //! Compares keys and values. Most are so short that a call of `memcmp` takes longer than comparing them.
 
 /// `one == other`.
-#[inline]
 pub(crate) fn same(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
     one.len() == other.len()
@@ -13,7 +12,6 @@ pub(crate) fn same(one: &str, other: &str) -> bool {
 }
 
 /// Compares the first and the last `N` bytes, which may overlap.
-#[inline]
 fn same_ends<const N: usize>(one: &[u8], other: &[u8]) -> bool {
     one.first_chunk::<N>() == other.first_chunk() && one.last_chunk::<N>() == other.last_chunk()
 }

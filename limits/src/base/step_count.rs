@@ -6,7 +6,6 @@ thread_local! {
 }
 
 /// Counts one evaluation, comparison or lookup.
-#[inline]
 pub(crate) fn add() {
     #[cfg(test)]
     STEPS.set(STEPS.get() + 1);

@@ -35,7 +35,6 @@ impl ChargedLimit<'_> {
     }
 
     /// See [`Total::OfAccount::is_skipped`].
-    #[inline]
     pub fn is_skipped(&self) -> bool {
         self.is_given() || (self.charge.hits < 0 && self.limit.unit.is_none())
     }
@@ -54,7 +53,6 @@ struct AccountCharge<'a> {
 
 impl AccountCharge<'_> {
     /// A shadow policy denies nothing, so what it would deny was spent.
-    #[inline]
     fn denies(&self, is_exceeded: bool) -> bool {
         is_exceeded && self.charged.row.policy.enforcement != Enforcement::Shadow
     }
@@ -87,7 +85,6 @@ impl DecisionContext<'_> {
 
     /// The account of a limit, under the terms of the charge's [lead](crate::ChargeTerms::lead). `None` if the limit counts
     /// without accounts.
-    #[inline]
     pub(super) fn charged_account<'r>(&self, charged: ChargedLimit<'r>, purpose: Purpose) -> Option<OpenAccount<'r>> {
         let ChargedLimit { charges, row, charge, limit, id } = charged;
         let lead = charge.lead_in(charges);
@@ -98,7 +95,6 @@ impl DecisionContext<'_> {
     }
 
     /// `at` is the position of the limit in its policy, and `earlier` what the charges before this one add to the account.
-    #[inline]
     pub(super) fn account_demand(
         &self,
         ChargedLimit { row, charge, limit, .. }: ChargedLimit<'_>,
@@ -116,7 +112,6 @@ impl DecisionContext<'_> {
         AccountDemand { amount, needed }
     }
 
-    #[inline]
     fn purpose(&self, ChargedLimit { row, charge, .. }: ChargedLimit<'_>) -> Purpose {
         if self.reserve.is_some() || charge.spends_in(&row.policy) { Purpose::Spend } else { Purpose::Ask }
     }
@@ -226,7 +221,6 @@ impl DecisionContext<'_> {
     }
 
     /// Adds an amount to the period of the request's time. `payer` is the book of the balance that pays for what exceeds it.
-    #[inline(always)]
     fn add(
         &self,
         charged: ChargedLimit<'_>,
@@ -274,7 +268,6 @@ impl DecisionContext<'_> {
 
     /// Adds an amount to the newest period, and notes whether that may reach a threshold or begin its overage. Returns the part that
     /// `payer` must pay.
-    #[inline]
     fn add_to_account(
         &self,
         charged: ChargedLimit<'_>,
@@ -331,7 +324,6 @@ impl DecisionContext<'_> {
     }
 }
 
-#[inline]
 fn state_of(tally: &Tally, is_skipped: bool, clock: AccountClock<'_>) -> LimitState {
     let left_ns = Date::from_seconds(tally.end()).0.saturating_sub(clock.today.0);
     let total = Total::OfAccount {

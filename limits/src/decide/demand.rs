@@ -23,7 +23,6 @@ pub(super) struct Demand {
 
 impl DecisionContext<'_> {
     /// `at` is the position of the limit in its policy. An account may be soft under another override than the charge's.
-    #[inline]
     pub(super) fn demand(
         &self,
         row: &PolicyRow,

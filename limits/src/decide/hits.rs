@@ -37,7 +37,6 @@ impl DecisionContext<'_> {
     }
 
     /// The label of a limit's counters.
-    #[inline]
     pub fn label(&self, limit: &Limit) -> Label {
         if self.level.has_variants() { Label::of(&limit.name, limit.algorithm) } else { Label::default() }
     }
@@ -57,7 +56,6 @@ impl DecisionContext<'_> {
 
     /// Evaluates one charge on a limit without accounts, after the earlier charges of the request, and records the writes. The
     /// limit comes with its position in the policy, and its counter.
-    #[inline]
     pub(super) fn charge_hits(
         &self,
         (row, charge): (&PolicyRow, &Charge),

@@ -43,7 +43,6 @@ impl DecisionContext<'_> {
     }
 
     /// No share refuses a client that has an account, so longer keys would otherwise be a way to fill the memory.
-    #[inline]
     pub(super) fn drop_keys_without_room(&self, policy: PolicyId, account: &mut Account, book: &Book) {
         let growth = account.key_growth(book);
         if growth > 0 && !self.may_grow(policy, growth) {

@@ -182,7 +182,6 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// Answers are part of the replicated state, so an earlier level must not see what a later one adds.
-    #[inline(always)]
     fn at_level(&self, mut state: LimitState) -> LimitState {
         if !self.level.reports_next_hit() {
             state.next_hit_seconds = 0;
@@ -238,7 +237,6 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// The limits that apply to a charge, as they are counted, each with its counter.
-    #[inline]
     pub fn limits_of<'r>(
         &self,
         row: &'r PolicyRow,
@@ -334,7 +332,6 @@ impl<'a> DecisionContext<'a> {
 
 /// A limit of a plan as it is counted for a charge. A limit that the request sets is compared with the window `as_stated`, or else
 /// as counted.
-#[inline(always)]
 fn limit_at<'a>(plan: &'a Plan, at: usize, charge: &Charge, as_stated: bool) -> Option<Cow<'a, Limit>> {
     let counted = plan.counted().get(at)?;
     let compared = if charge.given.is_some() && as_stated { plan.stated().get(at)? } else { counted };

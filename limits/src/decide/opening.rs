@@ -80,14 +80,12 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// Whether a charge may give its accounts another plan than their keys select, so that they must be refreshed.
-    #[inline]
     pub fn may_have_stale_plan(&self, charge: &Charge) -> bool {
         (charge.terms().is_none() || charge.resolved.overrides_revision == Resolved::RECENT_ENOUGH)
             && self.level.remembers_terms()
     }
 
     /// The account that a charge has for a limit, or would get. `None` if the limit counts without accounts.
-    #[inline]
     pub fn open_account<'r>(&self, target: AccountTarget<'r, '_>, purpose: Purpose) -> Option<OpenAccount<'r>> {
         let AccountTarget { row, charge, limit, id } = target;
         let book = row.books.of_limit(&limit.name, self.now)?;
@@ -263,7 +261,6 @@ pub(super) fn has_older_keys(charge: &Charge, account: &Account, clock: AccountC
 }
 
 /// Gives an account the keys of a request. Returns whether they may select another override than that of the charge.
-#[inline]
 fn take_keys(
     account: &mut Account,
     row: &PolicyRow,

@@ -19,7 +19,6 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// The part of [`outdated`](Self::outdated) that concerns no charge.
-    #[inline]
     pub(super) fn verify_revision(&self, revision: u64, charges: &[Charge]) -> Result<(), Box<Outcome>> {
         let is_outdated = self.counters_max == 0 || (charges.is_empty() && self.table.revision() != revision);
         if is_outdated { Err(Box::new(Outcome::Rematch)) } else { Ok(()) }

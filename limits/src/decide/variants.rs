@@ -24,7 +24,6 @@ impl<'a> DecisionContext<'a> {
 
     /// Whether a charge can skip the variants, because its counter has only the plain one before and after. Most can. The limit
     /// comes with its position in the policy.
-    #[inline]
     pub(super) fn stays_plain(
         &self,
         (row, charge): (&PolicyRow, &Charge),

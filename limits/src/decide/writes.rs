@@ -102,7 +102,6 @@ pub(crate) struct Writes {
 impl Writes {
     /// The buffer outlives requests and is in no snapshot, so a leftover would make nodes disagree. The patterns name every field,
     /// so that a new one cannot be forgotten.
-    #[inline]
     pub fn clear(&mut self) {
         let Self { list, positions, shared, squeezed, accounts, dropped } = self;
         let AccountWrites { has_new, follow_ups, unresolved, forgotten, only_for_keys, decided_early } = accounts;

@@ -30,7 +30,6 @@ pub struct Charge {
 
 impl Charge {
     /// What it charges to the limit at this position in its policy: its hits, or its cost in the limit's unit.
-    #[inline]
     pub fn amount(&self, limit: &Limit, at: usize) -> i64 {
         if limit.unit.is_none() {
             self.hits
@@ -53,18 +52,15 @@ impl Charge {
         self.costs().iter().any(|cost| *cost > 0)
     }
 
-    #[inline]
     pub fn is_report(&self) -> bool {
         self.resolved.spending.as_ref().is_some_and(|spending| spending.is_report)
     }
 
-    #[inline]
     pub fn terms(&self) -> Option<&ChargeTerms> {
         self.resolved.spending.as_ref()?.terms.as_ref()
     }
 
     /// `None` also if its policy has no accounts, because only they look at it.
-    #[inline]
     pub fn time(&self) -> Option<SpentAt> {
         self.terms()?.time
     }
@@ -77,14 +73,12 @@ impl Charge {
     }
 
     /// Its [lead](ChargeTerms::lead) among the charges of its request, if that is another charge.
-    #[inline]
     pub(crate) fn lead_in<'a>(&self, charges: &'a [Self]) -> Option<&'a Self> {
         let lead = charges.get(self.terms()?.lead? as usize)?;
         (lead.policy == self.policy && lead.counters == self.counters).then_some(lead)
     }
 
     /// Whether an earlier charge of its request brings the same cost to the account of this limit.
-    #[inline]
     pub(crate) fn repeats_cost(&self, limit: &Limit) -> bool {
         limit.unit.is_some() && self.terms().is_some_and(|terms| terms.repeats_costs)
     }
@@ -107,13 +101,11 @@ impl Charge {
     }
 
     /// A limit of the charge's policy, with the number that the request itself sets, if there is one.
-    #[inline]
     pub fn effective_limit<'a>(&self, limit: &'a Limit) -> Cow<'a, Limit> {
         self.counted_limit(limit, limit)
     }
 
     /// The same for a limit that is `counted` with another window than the policy has `stated`.
-    #[inline]
     pub(crate) fn counted_limit<'a>(&self, stated: &Limit, counted: &'a Limit) -> Cow<'a, Limit> {
         match self.given {
             Some(given) if given.replaces(stated) => Cow::Owned(Limit { limit: given.hits, ..counted.clone() }),

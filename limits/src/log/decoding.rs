@@ -84,7 +84,6 @@ fn blank_decision() -> Command {
     Command::Decide { revision: 0, charges: SmallVec::new() }
 }
 
-#[inline]
 fn take_command(bytes: &mut &[u8], command: &mut Command) -> postcard::Result<()> {
     if !take_kind(bytes, KIND_DECIDE) {
         *command = take(bytes)?;
@@ -107,7 +106,6 @@ fn take_command(bytes: &mut &[u8], command: &mut Command) -> postcard::Result<()
     Ok(())
 }
 
-#[inline]
 fn take_charge(
     bytes: &mut &[u8],
     Charge { policy, resolved, hits, counters, given }: &mut Charge,
@@ -168,7 +166,6 @@ fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard:
     Ok(rest)
 }
 
-#[inline(always)]
 fn take_bounds(bytes: &mut &[u8]) -> postcard::Result<Bounds> {
     Ok(Bounds { start: take_long_number(bytes)?, end: take_long_number(bytes)? })
 }

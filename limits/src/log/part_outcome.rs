@@ -65,7 +65,6 @@ impl OutcomeEncoder {
     }
 
     /// Like [`push`](Self::push) for an [`Outcome::Decided`], without the steps of serde for the usual limit.
-    #[inline]
     pub fn push_decision(&mut self, Decision { admitted, limits }: &Decision) {
         let bytes = &mut self.bytes;
         bytes.extend_from_slice(&[KIND_DECIDED, u8::from(*admitted)]);
@@ -133,7 +132,6 @@ impl OutcomeDecoder<'_> {
     }
 
     /// `outcome` is a decision without limits.
-    #[inline]
     fn read(&mut self, outcome: &mut Outcome) -> postcard::Result<()> {
         let bytes = &mut self.bytes;
         if let Outcome::Decided(Decision { admitted, limits }) = outcome

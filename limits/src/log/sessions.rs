@@ -68,7 +68,6 @@ impl NewResult {
     }
 
     /// Adds an [`Outcome::Decided`] without a copy of its decision.
-    #[inline]
     pub fn push_decision(&mut self, decision: &Decision) {
         self.states += states_of_decision(decision);
         self.outcomes.push_decision(decision);

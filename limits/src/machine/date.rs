@@ -69,7 +69,6 @@ impl StateMachine {
     }
 
     /// Must follow every change of the date, which was `before`.
-    #[inline]
     pub(super) fn expire_overrides(&mut self, before: Option<Date>) {
         let state = &mut self.state;
         if state.register.opened > 0 && state.level.remembers_terms() && state.overrides.next_expiry().is_some() {

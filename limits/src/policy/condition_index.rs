@@ -27,7 +27,6 @@ struct Lookup<V> {
 }
 
 impl<V: Default> Lookup<V> {
-    #[inline]
     fn get(&self, key: &str) -> Option<&V> {
         if self.entries.len() > COMPARED_MAX {
             return self.position(key).map(|at| &self.entries[at].1);
@@ -176,7 +175,6 @@ impl ConditionIndex {
     }
 
     /// Calls `found` with each set that may hold, in no particular order.
-    #[inline]
     pub fn candidates(&self, entries: &[KeyValue], mut found: impl FnMut(u32)) {
         let mut found = |number| {
             step_count::add();

@@ -170,7 +170,6 @@ impl Specificity {
         [least, greatest]
     }
 
-    #[inline]
     fn add(&mut self, condition: &ValueMatch, bits: u8) {
         match condition {
             ValueMatch::Cidr(_) => self.bits += usize::from(bits),

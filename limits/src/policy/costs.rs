@@ -15,7 +15,6 @@ impl Costs {
     pub const UNIT_BYTES_MAX: usize = 63;
 
     /// Whether it names no unit. A cost of 0 names one.
-    #[inline]
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }

@@ -21,7 +21,6 @@ pub fn stand_in(counted: &str, end: &str) -> String {
 }
 
 /// What a stand-in is counted by. Any other value is returned unchanged.
-#[inline]
 pub(crate) fn counted(value: &str) -> &str {
     if value.as_bytes().get(COUNTED_BYTES_MAX) == Some(&PADDING) {
         value[..COUNTED_BYTES_MAX].trim_end_matches(char::from(PADDING))

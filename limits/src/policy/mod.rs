@@ -231,7 +231,6 @@ impl Policy {
     }
 
     /// The overflow that the limit at this position is a part of.
-    #[inline]
     pub fn overflow_at(&self, position: usize) -> Option<Overflow> {
         let mut overflows = self.options.accounts.as_ref()?.overflows.iter().copied();
         overflows.find(|it| it.is_allowance(position) || it.is_credit(position))

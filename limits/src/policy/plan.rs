@@ -53,7 +53,6 @@ impl Plan {
     }
 
     /// The limits as the policy or the override states them; none for an exemption.
-    #[inline]
     pub fn stated(&self) -> &[Limit] {
         match &self.source {
             LimitSource::Policy => &self.policy.limits,
@@ -63,7 +62,6 @@ impl Plan {
     }
 
     /// The same limits as they are [counted](leases::counted).
-    #[inline]
     pub fn counted(&self) -> &[Limit] {
         self.counted.as_deref().unwrap_or_else(|| self.stated())
     }

@@ -82,7 +82,6 @@ impl Descriptor {
     }
 
     /// The value of the first entry with this key.
-    #[inline]
     pub fn value(&self, key: &str) -> Option<&str> {
         value_of(&self.entries, key)
     }
@@ -120,7 +119,6 @@ impl Request {
     }
 
     /// One hit on one descriptor.
-    #[inline]
     pub fn of(domain: &str, descriptor: Descriptor) -> Self {
         Self { domain: domain.into(), descriptors: [descriptor].into(), hits: 1 }
     }

@@ -21,7 +21,6 @@ const KEPT_SLICES: u64 = 32;
 const RENEWABLE_SECONDS: u64 = 24 * 3600;
 
 impl Ledger<'_> {
-    #[inline]
     pub fn decide(&mut self, revision: u64, charges: &[Charge], decision: &mut Decision) -> Decided {
         let context = self.state.decision_context(self.state.now);
         let decided = context.decide_or_recall((revision, charges), (self.writes, self.recalled), decision);
@@ -38,7 +37,6 @@ impl Ledger<'_> {
 
     /// Writes the events of the last decision, and whatever else follows from its writes to accounts. It must follow the
     /// reservation, because what is reserved is not used.
-    #[inline]
     pub(super) fn announce_thresholds(&mut self) {
         if !self.writes.accounts.follow_ups.is_empty() {
             for (policy, id, task) in self.writes.accounts.follow_ups.drain(..) {
@@ -48,7 +46,6 @@ impl Ledger<'_> {
     }
 
     /// Writes what a decision charges.
-    #[inline]
     pub(super) fn charge(&mut self, charges: &[Charge], outcome: Result<&Decision, &Outcome>) {
         let state = &mut *self.state;
         self.writes.take(&mut state.counters);

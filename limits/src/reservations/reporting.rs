@@ -10,7 +10,6 @@ use crate::tables::report_ids::{Remembered, Timing};
 
 impl Ledger<'_> {
     /// Whether an attempt must be applied as a report. A node that has yet to learn of the feature level sends reports so.
-    #[inline]
     pub fn is_report(&self, Attempt { charges, partial, key, reserve, .. }: &Attempt) -> bool {
         let Some(key) = key.filter(|_| self.state.level.remembers_reports() && reserve.is_none() && !partial) else {
             return false;

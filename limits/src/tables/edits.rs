@@ -65,7 +65,6 @@ impl Edits {
     }
 
     /// Whether a counter with this instant may have been charged by other terms than its limit has now.
-    #[inline]
     pub fn may_affect(&self, instant: ClusterTime) -> bool {
         self.list.last().is_some_and(|edit| edit.at >= instant)
     }
@@ -75,7 +74,6 @@ impl Edits {
     }
 
     /// Whether inherited counters may still count.
-    #[inline]
     pub fn has_inherited(&self, now: ClusterTime) -> bool {
         self.inherited.is_some_and(|it| now < it.at.after(it.life_ns))
     }

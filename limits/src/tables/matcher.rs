@@ -53,7 +53,6 @@ pub struct Matched {
 }
 
 impl Matched {
-    #[inline(always)]
     fn push(&mut self, indexed: &IndexedPolicy, charge: Charge, number: usize, descriptor: &Descriptor) {
         self.is_leased &= indexed.is_leased && charge.given.is_none() && !descriptor.is_report;
         self.needs_date |= indexed.has_calendar && !charge.counters.is_empty();
@@ -470,7 +469,6 @@ impl IndexedPolicy {
     }
 
     /// The charge of a descriptor; `None` when the policy does not match it.
-    #[inline]
     fn charge(&self, descriptor: &Descriptor, hits: i64, rules: &Rules) -> Option<Charge> {
         let (entries, policy) = (&descriptor.entries, &self.policy);
         if !all_hold(&policy.matches, entries, rules.level) {
@@ -512,7 +510,6 @@ impl IndexedPolicy {
 
     /// Finds the override that matches with the highest priority and is the most specific, and whether that is an exemption.
     /// Among equals, inline overrides come first in their order, then objects by name.
-    #[inline]
     fn resolve(&self, entries: &[KeyValue], rules: &Rules) -> (Resolved, bool) {
         let mut best: Option<(Specificity, Overridden, bool)> = None;
         self.overrides.candidates(entries, |number| {

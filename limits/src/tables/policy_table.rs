@@ -152,13 +152,11 @@ impl PolicyRow {
     }
 
     /// The plan with this inline override; `None` when the policy has no such override.
-    #[inline]
     pub fn plan(&self, overridden: Option<u16>) -> Option<&Plan> {
         self.plans.get(overridden.map_or(0, |index| usize::from(index) + 1))
     }
 
     /// The limits of that plan, as they are counted.
-    #[inline]
     pub fn limits(&self, overridden: Option<u16>) -> Option<&[Limit]> {
         self.plan(overridden).map(Plan::counted)
     }

@@ -178,7 +178,6 @@ struct StoredDomainIds {
 }
 
 impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
-    #[inline]
     pub fn is_empty(&self) -> bool {
         self.domains.is_empty() && !self.times.has_waiting()
     }

@@ -91,7 +91,6 @@ impl Caller {
         decision
     }
 
-    #[inline]
     fn note(&self, since: Instant, request: &Request, decision: &Result<Verdict, Unavailable>) {
         self.count(since, decision);
         if let Ok(verdict) = decision {

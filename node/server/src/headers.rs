@@ -207,7 +207,6 @@ fn field<'a>(
     text
 }
 
-#[inline]
 fn push_number(text: &mut Vec<u8>, name: &str, number: u64) {
     text.extend_from_slice(name.as_bytes());
     text.extend_from_slice(itoa::Buffer::new().format(number.min(INTEGER_MAX)).as_bytes());

@@ -50,7 +50,6 @@ impl DecisionContext<'_> {
     }
 
     /// The allowance comes first in `limits` and in the result.
-    #[inline(always)]
     fn charge_both(
         &self,
         limits: [ChargedLimit<'_>; 2],
@@ -124,7 +123,6 @@ impl DecisionContext<'_> {
         had_all
     }
 
-    #[inline(always)]
     fn overflow_states(&self, periods: BothPeriods<'_>, overflow: Overflow, are_skipped: [bool; 2]) -> [LimitState; 2] {
         let BothPeriods { account, allowance, credit, newly_reserved } = periods;
         let clock = self.account_clock();

@@ -39,13 +39,11 @@ impl Specificity {
 struct ConditionReader<'a>(&'a [u8]);
 
 impl<'a> ConditionReader<'a> {
-    #[inline]
     fn take<T: Deserialize<'a>>(&mut self) -> Option<T> {
         codec::take(&mut self.0).ok()
     }
 
     /// Reads what follows the variant of a condition that is no negation, and adds the condition to `rank`.
-    #[inline]
     fn holds(&mut self, variant: u8, value: Option<&str>, level: Level, rank: &mut Specificity) -> Option<bool> {
         let bytes = value.map(str::as_bytes);
         rank.conditions += 1;

@@ -76,7 +76,6 @@ impl Account {
     }
 
     /// The account in a counter, whatever has become of its book. `None` for any other counter.
-    #[inline(always)]
     pub fn decode(id: CounterId, value: &CounterValue) -> Option<Self> {
         let CounterLayout::Account(bytes) = &value.layout else { return None };
         let [opened, total, end_word] = value.words.0;
@@ -92,7 +91,6 @@ impl Account {
 
     /// The account in a counter, with its book. `None` also if the book has ended, if the account has been idle for too long, or
     /// if it is an empty balance that was retired long ago.
-    #[inline]
     pub fn read<'a>(
         id: CounterId,
         value: &CounterValue,
@@ -137,7 +135,6 @@ impl Account {
     }
 
     /// Debug builds check its invariants.
-    #[inline]
     pub fn store(mut self, book: &Book) -> CounterValue {
         if self.unmoved.is_some() {
             self.unmove();
@@ -146,7 +143,6 @@ impl Account {
         CounterValue { words, layout: CounterLayout::Account(self.stored.encode(book)) }
     }
 
-    #[inline]
     fn head(&self) -> &Head {
         self.stored.head()
     }
@@ -159,7 +155,6 @@ impl Account {
         self.head().book == book.number
     }
 
-    #[inline]
     pub fn newest(&self) -> &Tally {
         &self.head().newest
     }
@@ -174,7 +169,6 @@ impl Account {
         PeriodId { account: self.head().serial, number: tally.number() }
     }
 
-    #[inline]
     pub fn newest_id(&self) -> PeriodId {
         self.id_of(self.newest())
     }
@@ -203,7 +197,6 @@ impl Account {
     }
 
     /// What reservations have of one of its periods.
-    #[inline]
     pub fn open_charges<'a>(&self, tally: &Tally, clock: AccountClock<'a>) -> PeriodCharges<'a> {
         clock.open.in_period(self.id, self.id_of(tally))
     }
@@ -244,7 +237,6 @@ impl Account {
     }
 
     /// Whether the newest period has ended.
-    #[inline]
     pub fn has_ended(&self, clock: AccountClock<'_>) -> bool {
         (1..=clock.latest_since(self.head().set_backs)).contains(&self.newest().end())
     }
@@ -278,7 +270,6 @@ impl Account {
 
     /// Makes the newest period the one that is charged now. The client's calendar has the `present` bounds, exactly or
     /// [estimated](Self::estimate_period).
-    #[inline]
     pub fn enter(
         &mut self,
         present: Bounds,

@@ -58,7 +58,6 @@ impl AnnouncedThresholds {
     }
 
     /// Whether this plan is the highest so far, or the highest of the lower ones.
-    #[inline]
     pub fn is_new_plan(&self, plan: u64) -> bool {
         plan > self.highest_plan || (plan < self.highest_plan && Some(plan) > self.lower_plan)
     }

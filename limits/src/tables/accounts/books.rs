@@ -137,13 +137,11 @@ impl Book {
     }
 
     /// Whether it is of a `Balance` that has been retired for `keepUseFor`. Only the accounts with something left or owed stay.
-    #[inline]
     pub fn has_faded(&self, now: ClusterTime) -> bool {
         self.calendar.is_none() && self.retirements.use_ends.is_some_and(|end| end <= now)
     }
 
     /// The number of the book that pays for what exceeds its periods now.
-    #[inline]
     pub fn payer(&self) -> Option<u64> {
         self.payer.filter(|payer| payer.removed_by.is_none() && self.is_current).map(|payer| payer.book)
     }
@@ -160,7 +158,6 @@ impl Book {
     }
 
     /// Whether a period with this end in seconds still takes late usage. It was placed after so many steps back of the date.
-    #[inline]
     pub fn is_in_grace(&self, end: u64, set_backs: u32, clock: AccountClock<'_>) -> bool {
         clock.latest_since(set_backs).max(clock.reached()).max(end) < self.graces.closes_at(end, set_backs)
     }
@@ -176,13 +173,11 @@ impl Book {
     }
 
     /// The date that ends a period early, if one lies within it and is not after `latest`. All are in seconds.
-    #[inline]
     pub fn closing(&self, start: u64, end: u64, latest: u64) -> Option<u64> {
         self.closing_of(Bounds { start, end }, 0, latest)
     }
 
     /// The same for a period that was placed after so many steps back of the date.
-    #[inline]
     pub fn closing_of(&self, Bounds { start, end }: Bounds, set_backs: u32, latest: u64) -> Option<u64> {
         if self.retirements.closing.is_none() && self.retirements.earlier.is_empty() {
             return None;
@@ -257,7 +252,6 @@ impl Book {
 pub(crate) struct Books(Vec<Book>);
 
 impl Books {
-    #[inline]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

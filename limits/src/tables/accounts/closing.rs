@@ -59,7 +59,6 @@ impl EndedPeriods {
     }
 
     /// For a period that was placed when [`DatePeaks::count`] had this value.
-    #[inline]
     pub fn includes(&self, end: u64, count: u32) -> bool {
         end <= latest_since(&self.peaks, count, self.reached)
     }
@@ -234,20 +233,17 @@ pub(crate) struct AccountClock<'a> {
 
 impl AccountClock<'_> {
     /// Whether the feature level is at least [`INVOICES`](crate::base::level::INVOICES).
-    #[inline]
     pub fn has_terms(&self) -> bool {
         self.peaks.since_raise.is_some()
     }
 
     /// Whether the date had reached this end when the feature level was raised. False for 0, the end of a `Balance`.
-    #[inline]
     pub fn ended_at_level_4(&self, end: u64) -> bool {
         self.peaks.since_raise.is_some_and(|raise| (1..=raise.date).contains(&end))
     }
 
     /// The date in seconds up to which all periods have ended: the latest since the date last went back by more than a day.
     /// 0 without [terms](Self::has_terms).
-    #[inline]
     pub fn reached(&self) -> u64 {
         self.peaks.since_raise.map_or(0, |raise| raise.reached.max(self.today.seconds()))
     }

@@ -68,7 +68,6 @@ impl Graces {
 
     /// The date at which a period with this end stops taking late usage. `set_backs` is how often the date had been set back when
     /// the period got its end. It distinguishes the periods from before and after a [rewind](Self::rewind).
-    #[inline]
     pub fn closes_at(&self, end: u64, set_backs: u32) -> u64 {
         let former = self.former.iter().find(|former| former.periods.includes(end, set_backs));
         let grace = former.map_or(self.present, |former| former.seconds);

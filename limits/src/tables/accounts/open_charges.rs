@@ -49,7 +49,6 @@ impl OpenCharges {
         self.periods.get(&(counter, period)).map(|sum| sum.amount)
     }
 
-    #[inline]
     pub fn in_period(&self, counter: CounterId, period: PeriodId) -> PeriodCharges<'_> {
         let key = (counter, period);
         PeriodCharges { all: self.periods.get(&key).copied().unwrap_or_default(), key, open: self }
@@ -64,7 +63,6 @@ impl OpenCharges {
     }
 
     /// Whether a period of the same account before this one can be settled.
-    #[inline]
     pub fn has_any_before(&self, counter: CounterId, period: PeriodId) -> bool {
         let first = (counter, PeriodId { number: 0, ..period });
         !self.periods.is_empty() && self.periods.range(first..(counter, period)).next().is_some()

@@ -57,52 +57,42 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    #[inline]
     pub fn number(&self) -> u32 {
         self.number
     }
 
-    #[inline]
     pub fn start(&self) -> u64 {
         self.start
     }
 
-    #[inline]
     pub fn end(&self) -> u64 {
         self.end
     }
 
-    #[inline]
     pub fn bounds(&self) -> Bounds {
         Bounds { start: self.start, end: self.end }
     }
 
-    #[inline]
     pub fn is_balance(&self) -> bool {
         self.end == 0
     }
 
-    #[inline]
     pub fn soft(&self) -> Option<bool> {
         self.soft
     }
 
-    #[inline]
     pub fn granted(&self) -> i64 {
         self.granted
     }
 
-    #[inline]
     pub fn total(&self) -> u128 {
         self.total
     }
 
-    #[inline]
     pub fn is_kept_longer(&self) -> bool {
         self.is_kept_longer
     }
 
-    #[inline]
     pub fn grace_set_backs(&self) -> Option<u32> {
         self.grace_set_backs
     }
@@ -154,7 +144,6 @@ impl Tally {
 
 /// The amounts.
 impl Tally {
-    #[inline]
     pub fn plan(&self) -> PeriodPlan {
         PeriodPlan { limit: self.limit, soft: self.soft.unwrap_or(false) }
     }
@@ -170,7 +159,6 @@ impl Tally {
     }
 
     /// The limit that its row shows: that of its plan, or what higher plans have covered.
-    #[inline]
     pub fn covering_limit(&self) -> u64 {
         self.limit_without(None)
     }
@@ -188,7 +176,6 @@ impl Tally {
     }
 
     /// Negative if it is overdrawn.
-    #[inline]
     pub fn left(&self) -> i64 {
         let allowed = self.granted.saturating_add_unsigned(self.covering_limit());
         allowed.saturating_sub_unsigned(self.total.try_into().unwrap_or(u64::MAX))
@@ -212,7 +199,6 @@ impl Tally {
     }
 
     /// Whether it has its first overage under a soft plan, even if all reservations are cancelled.
-    #[inline]
     fn has_new_soft_overage(&self, open: PeriodCharges<'_>) -> bool {
         self.soft == Some(true) && !self.has_soft_overage && !self.is_balance() && self.excess(open) > 0
     }
@@ -227,13 +213,11 @@ impl Tally {
 impl Tally {
     /// `limit + granted` if all reservations are cancelled; at least 0. For a balance it counts from the latest grant, so it cannot
     /// be compared with `used`.
-    #[inline]
     pub fn settled_allowance(&self, open: PeriodCharges<'_>) -> u64 {
         self.base(open).max(0).unsigned_abs()
     }
 
     /// What is used beyond that.
-    #[inline]
     pub fn excess(&self, open: PeriodCharges<'_>) -> u64 {
         self.used(open).saturating_sub(self.settled_allowance(open))
     }
@@ -245,7 +229,6 @@ impl Tally {
     }
 
     /// The part of its reservations that lies beyond its allowance.
-    #[inline]
     pub fn reserved_credit(&self, reserved: u64) -> u64 {
         self.left().min(0).unsigned_abs().min(saturated(self.total)).min(reserved)
     }
@@ -295,13 +278,11 @@ impl Room {
 /// The thresholds.
 impl Tally {
     /// What counts as 100 %. It ignores reservations, which may lift the limit and yet be cancelled.
-    #[inline]
     fn base(&self, open: PeriodCharges<'_>) -> i64 {
         self.granted.saturating_add_unsigned(self.limit_without(Some(open))).saturating_sub_unsigned(self.used_at_grant)
     }
 
     /// How much of its allowance is used. Debt, or use without any allowance, is 100 %.
-    #[inline]
     pub fn percent(&self, open: PeriodCharges<'_>) -> u16 {
         let base = self.base(open);
         let used = self.used(open);

@@ -47,7 +47,6 @@ impl TermsPass {
     }
 
     /// Whether any account may store another plan than its keys select.
-    #[inline]
     pub fn has_work(&self) -> bool {
         self.is_running() || !self.queue.is_empty() || !self.doubted.is_empty()
     }

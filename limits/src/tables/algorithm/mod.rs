@@ -67,7 +67,6 @@ impl CounterValue {
     }
 
     /// How much of `counters_max` it uses: 1, plus 1 for each 80 bytes of older bins, rounded up.
-    #[inline]
     pub fn weight(&self) -> u64 {
         match &self.layout {
             CounterLayout::Bins(Some(bytes)) | CounterLayout::Adjustment(bytes) => extension_weight(bytes.len()),
@@ -80,7 +79,6 @@ impl CounterValue {
 }
 
 impl CounterLayout {
-    #[inline]
     pub fn into_extension(self) -> Option<Arc<[u8]>> {
         match self {
             Self::Words => None,

@@ -88,7 +88,6 @@ impl Counter {
 
     /// Changes the words of an account, or of a counter without an extension, that has this policy, kind and label. Returns whether
     /// it is one.
-    #[inline]
     pub fn set_words(
         &mut self,
         expected: (PolicyId, CounterKind, Label),
@@ -154,7 +153,6 @@ impl Counter {
     }
 
     /// Its value with this extension.
-    #[inline(always)]
     pub fn with_older(&self, older: Option<Arc<[u8]>>) -> CounterValue {
         let layout = match self.kind {
             CounterKind::Bins => CounterLayout::Bins(older),

@@ -73,7 +73,6 @@ impl Counters {
         self.get_labelled(id, policy).map(|(value, _)| value)
     }
 
-    #[inline(always)]
     pub fn get_labelled(&self, id: CounterId, policy: PolicyId) -> Option<(CounterValue, Label)> {
         let shard = &self.shards[shard_of(id)];
         let counter = shard.counters.get(id)?;
@@ -125,7 +124,6 @@ impl Counters {
 
     /// Like [`put_labelled`](Self::put_labelled), but only if the counter exists and nothing but its words change. Returns whether
     /// that is so.
-    #[inline]
     pub fn update(
         &mut self,
         (id, policy): (CounterId, PolicyId),
@@ -143,7 +141,6 @@ impl Counters {
         self.set_words(id, (policy, kind, label), &value.words)
     }
 
-    #[inline]
     fn set_words(&mut self, id: CounterId, expected: (PolicyId, CounterKind, Label), words: &CounterWords) -> bool {
         let counter = Arc::make_mut(&mut self.shards[shard_of(id)]).counters.get_mut(id);
         counter.is_some_and(|counter| counter.set_words(expected, words))

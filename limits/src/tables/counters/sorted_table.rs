@@ -88,13 +88,11 @@ impl<T: Record> FromIterator<T> for SortedTable<T> {
 }
 
 impl<T: Record> SortedTable<T> {
-    #[inline]
     pub fn get(&self, id: CounterId) -> Option<&T> {
         self.at(self.find(id).ok()?)
     }
 
     /// The caller must not change the record's id.
-    #[inline]
     pub fn get_mut(&mut self, id: CounterId) -> Option<&mut T> {
         self.at_mut(self.find(id).ok()?).as_mut()
     }
@@ -206,7 +204,6 @@ impl<T: Record> SortedTable<T> {
     }
 
     /// The first place from a record's home on that has its mark, or else its home.
-    #[inline]
     fn likely_place(&self, id: CounterId) -> usize {
         const ONES: u128 = u128::MAX / 255;
         let home = self.home(id);
@@ -231,7 +228,6 @@ impl<T: Record> SortedTable<T> {
         self.segments.get(place / SEGMENT)?[place % SEGMENT].as_ref()
     }
 
-    #[inline]
     fn at_mut(&mut self, place: usize) -> &mut Option<T> {
         if self.segments.len() <= place / SEGMENT {
             self.reach(place);

@@ -20,7 +20,6 @@ use crate::policy::request::{Descriptor, Request};
 
 impl IndexedPolicy {
     /// The name for the accounts of a client with these counted values. A long value keeps its end, which overrides may test.
-    #[inline]
     pub(super) fn client(&self, entries: &[KeyValue], counted: &[Cow<'_, str>], rules: &Rules) -> ClientValues {
         if self.policy.options.accounts.is_none() {
             return ClientValues::default();

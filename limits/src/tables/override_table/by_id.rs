@@ -58,7 +58,6 @@ impl EntriesById {
         Some(&self.prepared(id)?.entry)
     }
 
-    #[inline]
     pub fn prepared(&self, id: OverrideId) -> Option<&PreparedEntry> {
         let page = self.0.get(&(id.0 / PAGE_IDS))?;
         let (bit, position) = page.place(id);

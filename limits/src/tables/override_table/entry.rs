@@ -60,7 +60,6 @@ impl PreparedEntry {
         }
     }
 
-    #[inline]
     fn limits_range(&self) -> Range<usize> {
         if self.limits.is_empty() {
             return limits_range(&self.entry.0).unwrap_or_default();
@@ -69,17 +68,14 @@ impl PreparedEntry {
     }
 
     /// The encoded [`QuotaOverride::limits`].
-    #[inline]
     pub fn limits(&self) -> &[u8] {
         self.entry.0.get(self.limits_range()).unwrap_or_default()
     }
 
-    #[inline]
     fn expiry_and_priority(&self) -> (Option<Date>, i32) {
         if self.has_expiry_or_priority { expiry_and_priority(&self.entry.0) } else { (None, 0) }
     }
 
-    #[inline]
     pub fn expires_at(&self) -> Option<Date> {
         self.expiry_and_priority().0
     }

@@ -197,7 +197,6 @@ impl OverrideTable {
         self.in_force_with(row, self.entries.prepared(id)?)
     }
 
-    #[inline]
     fn in_force_with(&self, row: &PolicyRow, entry: &PreparedEntry) -> Option<InForce<'_>> {
         let plan = entry.is_of(&row.policy.name).then(|| self.plan_with(row, entry))??;
         Some(InForce { plan, expires_at: entry.expires_at() })
@@ -205,7 +204,6 @@ impl OverrideTable {
 
     /// The plan of a policy with any kind of override; `None` if it has no such override, or that has no effect. An object must
     /// have been matched for this policy. It never moves to another, so its names are not compared again.
-    #[inline]
     pub(crate) fn plan<'a>(&'a self, row: &'a PolicyRow, overridden: Overridden) -> Option<PlanRef<'a>> {
         match overridden {
             Overridden::Object(id) => self.plan_with(row, self.entries.prepared(id)?),
@@ -218,13 +216,11 @@ impl OverrideTable {
         if self.has_ended(entry) { None } else { self.plans.get(row, entry) }
     }
 
-    #[inline]
     fn has_ended(&self, entry: &PreparedEntry) -> bool {
         entry.is_expired || (self.expiring_until.is_some() && self.is_expiring(entry.expires_at()))
     }
 
     /// The [stated](crate::policy::plan::Plan::stated) limits of that plan.
-    #[inline]
     pub(crate) fn stated_limits<'a>(&'a self, row: &'a PolicyRow, overridden: Overridden) -> Option<Cow<'a, [Limit]>> {
         Some(match self.plan(row, overridden)? {
             PlanRef::Shared(plan) => Cow::Borrowed(plan.stated()),

@@ -31,7 +31,6 @@ pub(crate) enum PlanRef<'a> {
 impl Deref for PlanRef<'_> {
     type Target = Plan;
 
-    #[inline]
     fn deref(&self) -> &Plan {
         match self {
             Self::Shared(plan) => plan,
@@ -60,7 +59,6 @@ pub(super) struct PlanCache {
 
 impl PlanCache {
     /// The plan of a policy with the limits of an entry. `None` if they do not fit.
-    #[inline]
     pub fn get(&self, row: &PolicyRow, entry: &PreparedEntry) -> Option<PlanRef<'_>> {
         let (slots, limits) = (self.slots.get_or_init(|| (0..SLOTS).map(|_| Slot::new()).collect()), entry.limits());
         for shift in [0, 16, 32, 48] {

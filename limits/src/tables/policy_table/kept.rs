@@ -39,7 +39,6 @@ impl PolicyTable {
         self.kept.until.keys().filter_map(|id| Some((*id, self.rows.get(id)?)))
     }
 
-    #[inline]
     pub fn has_ended_use(&self, now: ClusterTime) -> bool {
         self.kept.next_end.is_some_and(|end| end <= now)
     }

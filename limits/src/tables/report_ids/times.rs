@@ -74,7 +74,6 @@ impl ReportTimes {
         }
     }
 
-    #[inline]
     pub fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }

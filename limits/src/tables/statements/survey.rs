@@ -71,7 +71,6 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    #[inline]
     pub fn is_running(&self) -> bool {
         !self.tasks.is_empty()
     }

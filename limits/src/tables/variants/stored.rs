@@ -245,13 +245,11 @@ fn is_empty(value: &CounterValue) -> bool {
 }
 
 /// The weight of a counter after [`put`].
-#[inline]
 pub(crate) fn weight(value: &CounterValue) -> u64 {
     if is_empty(value) { 0 } else { value.weight() }
 }
 
 /// Writes a counter, or removes it if it has no variant left.
-#[inline]
 pub(crate) fn put(
     counters: &mut Counters,
     (id, policy): (CounterId, PolicyId),

@@ -24,7 +24,6 @@ const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The deadline of a request that fails open, during a silence. A request that may wait longer than [`OUTAGE_AFTER`] also
 /// expects longer elections.
-#[inline]
 pub(super) fn open_deadline<P: Platform>(silence: &Silence<P>, until: Instant<P>) -> Option<Instant<P>> {
     let since = silence.since()?;
     Some(until.min(since + until.saturating_duration_since(P::now()).max(OUTAGE_AFTER)))

@@ -24,7 +24,6 @@ impl<P: Platform> TimeSlice<P> {
 
     /// Counts steps of about a microsecond, such as the work for one limit. Returns whether to call
     /// [`yield_if_over`](Self::yield_if_over).
-    #[inline]
     pub fn is_due_after(&mut self, steps: usize) -> bool {
         self.steps += steps.max(1);
         self.steps >= STEPS_UNTIMED

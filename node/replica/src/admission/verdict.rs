@@ -97,7 +97,6 @@ pub struct LimitReport<'a> {
 }
 
 impl<'a> LimitReport<'a> {
-    #[inline]
     fn new(policy: &'a PolicyName, name: &'a str, limit: u64, window_ns: u64, state: &LimitState) -> Self {
         let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
         Self {
@@ -162,7 +161,6 @@ impl<'a> LimitReport<'a> {
 }
 
 impl Verdict {
-    #[inline]
     pub fn new(rules: Arc<Rules>, matched: Matched, decision: Decision) -> Self {
         let is_unmatched = matched.charges.is_empty();
         Self {
@@ -177,7 +175,6 @@ impl Verdict {
     }
 
     /// Whether no policy matches the request. One that exempts it, only reports or is a fallback does match.
-    #[inline]
     pub fn is_unmatched(&self) -> bool {
         self.is_unmatched
     }
@@ -254,7 +251,6 @@ impl Verdict {
     }
 
     /// The units of the request's costs that no matching policy has, each once.
-    #[inline]
     pub fn unused_costs<'a>(&self, request: &'a Request) -> Vec<&'a str> {
         let has_costs = request.descriptors.iter().any(|descriptor| !descriptor.costs.is_empty());
         if has_costs { self.units_without_limit(request) } else { Vec::new() }
@@ -295,7 +291,6 @@ impl Verdict {
     }
 
     /// The same for the limit at this position. `None` for such a balance.
-    #[inline]
     pub fn quota<'a>(&self, at: usize, limit: LimitReport<'a>) -> Option<LimitReport<'a>> {
         let state = self.decision.limits.get(at).filter(|state| !state.is_credit())?;
         let Some(credit) = state.credit_position(at).and_then(|position| self.decision.limits.get(position)) else {
@@ -311,7 +306,6 @@ impl Verdict {
 
     /// Runs work for each of the [`limits`](Self::limits). If they are many, the other requests of this thread move to another
     /// one meanwhile.
-    #[inline]
     pub fn visit_limits<T>(&self, work: impl FnOnce() -> T) -> T {
         if self.limit_count() > LIMITS_AT_ONCE { long_work(work) } else { work() }
     }

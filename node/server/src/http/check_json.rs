@@ -112,7 +112,6 @@ fn whole_milliseconds(span: Duration) -> u64 {
 }
 
 /// Begins an object with the fields `policy` and `name`.
-#[inline]
 fn write_name(json: &mut JsonWriter<'_>, limit: &LimitReport<'_>) {
     json.text(r#"{"policy":""#, &limit.policy.namespace);
     json.text("/", &limit.policy.name);

@@ -6,19 +6,16 @@ use serde::Serialize;
 pub(super) struct JsonWriter<'a>(pub &'a mut Vec<u8>);
 
 impl JsonWriter<'_> {
-    #[inline]
     pub fn raw(&mut self, json: &str) {
         self.0.extend_from_slice(json.as_bytes());
     }
 
-    #[inline]
     pub fn number(&mut self, before: &str, number: u64) {
         self.raw(before);
         self.raw(itoa::Buffer::new().format(number));
     }
 
     /// Appends a part of a string, without quotes around it.
-    #[inline]
     pub fn text(&mut self, before: &str, text: &str) {
         self.raw(before);
         if text.bytes().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\')) { self.escaped(text) } else { self.raw(text) }
@@ -37,7 +34,6 @@ impl JsonWriter<'_> {
     }
 
     /// Appends nothing for `None`.
-    #[inline]
     pub fn optional<T: Serialize + ?Sized>(&mut self, before: &str, value: Option<&T>) {
         if let Some(value) = value {
             self.value(before, value);

@@ -78,7 +78,6 @@ impl DoorMetrics {
     }
 
     /// Leaves the counts of each limit to `add`.
-    #[inline]
     fn count_with(
         &self,
         decision: &Result<Verdict, Unavailable>,
@@ -133,7 +132,6 @@ struct LimitCounts {
 }
 
 impl LimitCounts {
-    #[inline]
     fn of(limit: &LimitReport<'_>, is_admitted: bool) -> Self {
         // A denied request is charged to no limit.
         let is_charged = is_admitted && !limit.exceeded;

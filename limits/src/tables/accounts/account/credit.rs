@@ -17,7 +17,6 @@ impl Account {
     }
 
     /// The same without the newest period.
-    #[inline]
     pub fn earlier_reserved_credit(&self, clock: AccountClock<'_>) -> u64 {
         if !clock.open.has_any_before(self.id, self.id_of(self.newest())) {
             return 0;

@@ -27,20 +27,17 @@ impl Account {
         })
     }
 
-    #[inline(always)]
     pub fn edit_newest<T>(&mut self, clock: AccountClock<'_>, change: impl FnOnce(&mut PeriodEdit<'_>) -> T) -> T {
         let open = self.open_charges(self.newest(), clock);
         self.stored.edit_newest(open, clock, change)
     }
 
     /// Gives the newest period a plan.
-    #[inline]
     pub fn set_plan(&mut self, plan: PeriodPlan, clock: AccountClock<'_>) {
         self.set_plan_since(plan, None, clock);
     }
 
     /// The same for a change that may have happened earlier than now.
-    #[inline]
     pub fn set_plan_since(&mut self, plan: PeriodPlan, since: Option<SpentAt>, clock: AccountClock<'_>) {
         let newest = self.newest();
         let has_limit = newest.plan().limit == plan.limit || newest.is_balance();

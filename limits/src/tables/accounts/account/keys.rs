@@ -17,7 +17,6 @@ impl Account {
     }
 
     /// Takes the values of a request if they are the longer ones, which have the ends of [long values](crate::long_value).
-    #[inline]
     pub fn complete_client(&mut self, client: &ClientValues) {
         if client.bytes() > self.head().client_bytes {
             self.stored.head_mut().client_bytes = client.bytes();
@@ -30,7 +29,6 @@ impl Account {
         self.stored.keys()
     }
 
-    #[inline]
     pub fn set_keys(&mut self, keys: Option<&AccountKeys>, clock: AccountClock<'_>) {
         if self.keys() != keys {
             if self.keys().into_iter().chain(keys).any(|keys| !keys.is_empty()) {
@@ -55,7 +53,6 @@ impl Account {
         self.stored.keys_revision()
     }
 
-    #[inline]
     pub fn set_keys_revision(&mut self, revision: u64) {
         self.stored.set_keys_revision(revision);
     }
@@ -66,7 +63,6 @@ impl Account {
     }
 
     /// The weight that it would gain by keys that are longer than any before.
-    #[inline]
     pub fn key_growth(&self, book: &Book) -> u64 {
         self.stored.key_growth(book)
     }

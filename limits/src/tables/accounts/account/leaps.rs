@@ -25,7 +25,6 @@ pub(super) struct Unmoved {
 
 impl Account {
     /// Gives the newest period the bounds that leaps of the date and the closings of its book have left it.
-    #[inline]
     pub(super) fn follow_date(&mut self, book: &Book, calendar: &Calendar, clock: AccountClock<'_>) {
         if clock.peaks.has_leaps() {
             self.follow_leaps(book, calendar, clock);
@@ -38,7 +37,6 @@ impl Account {
     }
 
     /// The closing that has ended the newest period, if the date has been as late as `latest`.
-    #[inline]
     fn closing_by(&self, latest: u64, book: &Book) -> Option<u64> {
         book.closing_of(self.newest().bounds(), self.head().set_backs, latest)
     }

@@ -67,7 +67,6 @@ struct StoredKeys {
 
 impl StoredKeys {
     /// What it must pay for when it is written.
-    #[inline]
     fn due_bytes(&self) -> usize {
         match self.known.as_ref().map_or(0, AccountKeys::bytes) {
             0 => self.paid_bytes,
@@ -85,7 +84,6 @@ pub(super) struct History {
 }
 
 /// Every decision reads a head, and the derived decoder would take three times as long.
-#[inline(always)]
 fn take_head(bytes: &mut &[u8], total: u64) -> postcard::Result<Head> {
     Ok(Head {
         book: take_long_number(bytes)?,
@@ -166,7 +164,6 @@ impl StoredAccount {
     }
 
     /// The extension. Its first field is where [`CounterValue::weight`](crate::tables::algorithm::CounterValue::weight) reads it.
-    #[inline]
     pub fn encode(mut self, book: &Book) -> Arc<[u8]> {
         self.keys.paid_bytes = self.keys.due_bytes();
         let weight = self.weight(self.keys.paid_bytes, book);
@@ -204,7 +201,6 @@ impl StoredAccount {
 
     /// What it pays for in advance. No share refuses a client that has an account, so time and charges must add nothing to it.
     /// Its stints are left out: they exist only while it has reservations, whose number is bounded.
-    #[inline]
     fn weight(&self, key_bytes: usize, book: &Book) -> u64 {
         let kept = if book.calendar.is_some() { usize::from(book.keep_periods) } else { 0 };
         let bytes = if self.has_terms {
@@ -219,7 +215,6 @@ impl StoredAccount {
     }
 
     /// The number of [`History::older`].
-    #[inline]
     fn older_count(&self) -> usize {
         let mut rest = self.history_bytes();
         let client_bytes = take_number::<usize>(&mut rest).unwrap_or(0);
@@ -227,7 +222,6 @@ impl StoredAccount {
     }
 
     /// The weight that its keys add because they are longer than any that it has paid for.
-    #[inline]
     pub fn key_growth(&self, book: &Book) -> u64 {
         let paid = self.keys.paid_bytes.max(KEY_BYTES_MIN);
         let due = self.keys.due_bytes();
@@ -268,13 +262,11 @@ impl StoredAccount {
     }
 
     /// From now on it is written in format 5.
-    #[inline]
     pub fn add_terms(&mut self) {
         self.is_encoded &= self.has_terms;
         self.has_terms = true;
     }
 
-    #[inline]
     pub fn head(&self) -> &Head {
         &self.head
     }
@@ -285,7 +277,6 @@ impl StoredAccount {
     }
 
     /// Unlike [`Self::head_mut`], it keeps the bytes if only the total changes.
-    #[inline(always)]
     pub fn edit_newest<T>(
         &mut self,
         open: PeriodCharges<'_>,
@@ -320,7 +311,6 @@ impl StoredAccount {
         self.keys.revision
     }
 
-    #[inline]
     pub fn set_keys_revision(&mut self, revision: u64) {
         self.is_encoded &= self.keys.revision == revision;
         self.keys.revision = revision;

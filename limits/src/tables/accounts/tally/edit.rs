@@ -53,7 +53,6 @@ impl<'a> PeriodEdit<'a> {
     }
 
     /// Whether the encoded bytes of the period may have changed.
-    #[inline]
     pub(in crate::tables::accounts) fn needs_encoding(&self) -> bool {
         self.tally.needs_encoding()
     }

@@ -41,7 +41,6 @@ impl StoredTally {
         }
     }
 
-    #[inline]
     pub fn into_tally(self) -> Tally {
         let Self { number, start, end, limit, granted, total, used_at_grant, announced_percent, is_kept_longer } = self;
         let announced = AnnouncedThresholds::of_plan(limit, announced_percent);
@@ -137,7 +136,6 @@ impl StoredTerms {
 }
 
 /// The part of a total that a counter's word cannot hold.
-#[inline]
 pub fn beyond_word(total: u128) -> u128 {
     total - u128::from(saturated(total))
 }
@@ -159,7 +157,6 @@ pub fn take_terms(bytes: &mut &[u8]) -> postcard::Result<StoredTerms> {
 }
 
 /// `word` is the counter's second word.
-#[inline(always)]
 pub fn take_newest(bytes: &mut &[u8], word: u64) -> postcard::Result<Tally> {
     Ok(StoredTally {
         number: take_number(bytes)?,

@@ -51,7 +51,6 @@ impl<'a> Action<'a> {
     }
 
     /// Whether it is a decision without options, which a node may make by itself.
-    #[inline]
     pub fn decides(self) -> bool {
         matches!(self.operation, Operation::Decide)
     }

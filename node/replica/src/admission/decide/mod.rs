@@ -92,7 +92,6 @@ impl<P: Platform> Limiter<P> {
         self.verdict(request, Action::new(Operation::Read(consistency), patience), deadline).await
     }
 
-    #[inline]
     fn verdict<'a>(
         &'a self,
         request: &'a Request,
@@ -105,7 +104,6 @@ impl<P: Platform> Limiter<P> {
     }
 
     /// Also notes the decision for usage, leases and known denials.
-    #[inline]
     fn to_verdict(
         &self,
         action: Action<'_>,

@@ -84,7 +84,6 @@ impl<P: Platform> Drop for GatewayRequest<'_, P> {
 }
 
 /// False for a report, because what that charges was served.
-#[inline]
 pub(super) fn may_charge_accounts(charges: &[Charge]) -> bool {
     charges.iter().any(|charge| charge.terms().is_some() && !charge.is_report())
         && !charges.iter().any(|charge| charge.is_report() && (charge.hits > 0 || charge.has_cost()))

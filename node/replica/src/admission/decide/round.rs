@@ -59,21 +59,18 @@ pub struct Round<'a, P: Platform> {
 }
 
 impl<'a, P: Platform> Round<'a, P> {
-    #[inline]
     pub fn first(limiter: &'a Limiter<P>) -> Self {
         let rules = limiter.consensus.state().rules();
         Self { limiter, rules, corrections: Corrections::default(), recall_pause: RECALL_PAUSE, repeats: None }
     }
 
     /// Whether a request can take part in the first round without [`begin`](Self::begin), which may wait or refuse.
-    #[inline]
     pub fn is_ready_for(&self, action: Action<'_>, request: &Request) -> bool {
         self.limiter.check_joined(&self.rules).is_ok()
             && self.missing_level(action, request).is_none()
             && !self.awaits_policies(action)
     }
 
-    #[inline]
     fn missing_level(&self, action: Action<'_>, request: &Request) -> Option<u32> {
         if !self.rules.level().has_accounts() && request.spends() {
             return Some(ACCOUNTS);
@@ -82,7 +79,6 @@ impl<'a, P: Platform> Round<'a, P> {
         (is_attempt && !self.limiter.consensus.state().has_reached(RESERVATIONS)).then_some(RESERVATIONS)
     }
 
-    #[inline]
     fn awaits_policies(&self, action: Action<'_>) -> bool {
         self.limiter.awaits_policies() && !matches!(action.operation, Operation::Read(Consistency::Local))
     }
@@ -134,7 +130,6 @@ impl<'a, P: Platform> Round<'a, P> {
     }
 
     /// Turns a match by this round's rules into the charges to send.
-    #[inline]
     pub fn resolve(&self, action: Action<'_>, matched: &mut Matched) {
         if let Operation::Reset(scope) = action.operation {
             scope.narrow(&self.rules, matched);
@@ -143,13 +138,11 @@ impl<'a, P: Platform> Round<'a, P> {
     }
 
     /// The outcome of a request that this node can decide by itself.
-    #[inline]
     pub fn outcome_here(&self, action: Action<'_>, request: &Request, matched: &Matched) -> Option<Outcome> {
         action.decides().then(|| self.limiter.decide_here(&self.rules, request, matched))?.map(Outcome::Decided)
     }
 
     /// `None` if nothing was charged, and the request needs another round.
-    #[inline]
     pub fn conclude<'b>(
         &'b mut self,
         action: Action<'_>,

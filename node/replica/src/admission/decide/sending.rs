@@ -22,7 +22,6 @@ const TURNS_MAX: usize = 8;
 
 impl<P: Platform> Limiter<P> {
     /// `until`, or an earlier time if the leader is silent and all these requests fail open.
-    #[inline]
     pub(super) fn deadline_of(
         &self,
         action: Action<'_>,
@@ -139,7 +138,6 @@ fn is_final_denial(rules: &Rules, matched: &Matched, outcome: &Outcome) -> bool 
 }
 
 /// The outcome of the command at this position among those that were sent, or else why it is `missing`.
-#[inline]
 pub(super) fn outcome_at(
     outcomes: &mut Result<Outcomes, UnavailableReason>,
     at: usize,
@@ -149,7 +147,6 @@ pub(super) fn outcome_at(
 }
 
 /// Whether a request that may charge an account is denied if there is no decision in time.
-#[inline]
 fn is_given_back(rules: &Rules, charges: &[Charge]) -> bool {
     may_charge_accounts(charges) && !fails_open(rules, charges)
 }

@@ -108,7 +108,6 @@ impl<P: Platform> Outbox<P> {
     ///
     /// # Errors
     /// When too many commands wait already.
-    #[inline]
     pub fn enqueue(
         self: &Arc<Self>,
         commands: EncodedCommands,

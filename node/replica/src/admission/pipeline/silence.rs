@@ -28,7 +28,6 @@ impl<P: Platform> Default for Silence<P> {
 }
 
 impl<P: Platform> Silence<P> {
-    #[inline]
     pub fn since(&self) -> Option<Instant<P>> {
         if self.is_silent.load(Ordering::Relaxed) { *self.since.lock() } else { None }
     }

@@ -46,7 +46,6 @@ impl ExcessBefore {
 
 /// For decisions, which hold both accounts of an overflow and charge the balance themselves.
 impl PeriodEdit<'_> {
-    #[inline(always)]
     pub fn charge_request(&mut self, request: RequestCharge<'_>) -> ChargeEffects {
         let RequestCharge { amount, is_reserved, payer, thresholds } = request;
         if self.is_legacy {
@@ -91,7 +90,6 @@ impl PeriodEdit<'_> {
     }
 
     /// Like [`Self::draw`], but the period's row shows `drawn` even if that is 0.
-    #[inline]
     fn overflow_to(&mut self, book: u64, excess_before: u64) -> u64 {
         if !self.tally.has_overflow {
             self.tally.has_overflow = true;
@@ -166,7 +164,6 @@ impl PeriodEdit<'_> {
     }
 
     /// Moves what the excess has grown by from `used` to `drawn`, and returns that amount.
-    #[inline]
     fn draw(&mut self, book: u64, excess_before: u64) -> u64 {
         let amount = self.tally.excess(self.open).saturating_sub(excess_before);
         if amount > 0 {

@@ -26,7 +26,6 @@ impl PeriodEdit<'_> {
         due
     }
 
-    #[inline]
     pub(super) fn percent(&self) -> u16 {
         if self.is_legacy { self.tally.legacy_percent(self.used()).unwrap_or(0) } else { self.tally.percent(self.open) }
     }

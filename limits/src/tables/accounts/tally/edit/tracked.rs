@@ -12,17 +12,14 @@ pub(super) struct TrackedTally<'a> {
 }
 
 impl<'a> TrackedTally<'a> {
-    #[inline]
     pub fn new(tally: &'a mut Tally) -> Self {
         Self { tally, needs_encoding: false }
     }
 
-    #[inline]
     pub fn needs_encoding(&self) -> bool {
         self.needs_encoding
     }
 
-    #[inline]
     pub fn set_total(&mut self, total: u128) {
         self.needs_encoding |= beyond_word(total) != beyond_word(self.tally.total);
         self.tally.total = total;
@@ -32,14 +29,12 @@ impl<'a> TrackedTally<'a> {
 impl Deref for TrackedTally<'_> {
     type Target = Tally;
 
-    #[inline]
     fn deref(&self) -> &Tally {
         self.tally
     }
 }
 
 impl DerefMut for TrackedTally<'_> {
-    #[inline]
     fn deref_mut(&mut self) -> &mut Tally {
         self.needs_encoding = true;
         self.tally
