@@ -70,7 +70,7 @@ pub(super) async fn restore(
     let (summary, state) = long_work(|| reader.finish()).map_err(invalid)?;
     let restore = || backup_file::restore(&summary.header, state, members, pause, Date(Tokio::wall_clock()));
     let Restored { state, pause_seconds } = long_work(restore).map_err(bad_request)?;
-    Ok(match doors.node.restore(state).await {
+    Ok(match Box::pin(doors.node.restore(state)).await {
         Ok(cluster) => restored(cluster, Some(pause_seconds)),
         Err(error @ RestoreError::Refused(_)) => answer::error(StatusCode::CONFLICT, error.code(), error.to_string()),
         Err(error @ RestoreError::NotWritten { is_full: true, .. }) => {

@@ -216,6 +216,13 @@ impl Model {
     pub fn note_accounts(&mut self, accounts: &Accounts) {
         self.accounts.extend(accounts.counters());
         self.has_had_accounts = accounts.has_had_any();
+        // A retired balance ends with its last account. If its limit returns, earlier periods have drawn nothing from that one.
+        for (book, life) in &mut self.books {
+            if life.until.is_some_and(|until| until <= self.now) && !accounts.has_any_in(book) {
+                self.book_numbers += 1;
+                life.number = self.book_numbers;
+            }
+        }
         for event in &accounts.reached {
             self.note(*event);
         }

@@ -110,8 +110,9 @@ impl Accounts {
             // A refusal does not show what a new account would have taken over.
             self.plain.contains(&line.key.1) || periods.iter().flatten().any(|it| it.amounts.may_exceed(None, amount))
         };
+        let has_account = |line: &Line| line.has_accounts || self.account(line.key.1).is_some();
         let billing =
-            lines.iter().filter(|it| it.has_accounts && it.limit.calendar.is_some() && is_enforced(model, it));
+            lines.iter().filter(|it| has_account(it) && it.limit.calendar.is_some() && is_enforced(model, it));
         let is_right = billing.filter(is_early).any(may_exceed);
         self.reached.extend([Event::PlanForgotten]);
         ensure(is_right, "a report is refused for its plan", || format!("{refusal:?} for {charges:?}"))

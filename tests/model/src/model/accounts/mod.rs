@@ -182,6 +182,10 @@ impl Accounts {
         self.periods > 0
     }
 
+    pub(super) fn has_any_in(&self, book: &Book) -> bool {
+        self.all.values().any(|account| account.book == *book && !account.is_gone)
+    }
+
     /// Checks a log entry that the model has followed, with its command if it has one.
     pub fn follow(&mut self, model: &Model, machine: &StateMachine, applied: Option<(&Command, &Outcome)>) -> Checked {
         self.reached.clear();
