@@ -116,14 +116,14 @@ impl<'a> DecisionContext<'a> {
         limits.clear();
         let (mut denied, mut domain, mut uncharged) = (false, None, SmallVec::<[PolicyId; 2]>::new());
         for charge in charges {
-            let row = self.verified_row(revision, charge, &mut domain).inspect_err(|_| writes.clear())?;
+            let (row, object) = self.verified_row(revision, charge, &mut domain).inspect_err(|_| writes.clear())?;
             let shadow = row.policy.enforcement == Enforcement::Shadow;
             if shadow && self.awaits_date(row, charge) {
                 uncharged.push(charge.policy);
             }
             let may_repeat = charges.len() > 1
                 || (!self.level.has_variants() && (row.has_views() || charge.resolved.overrides_revision > 0));
-            let Some((plan, as_stated)) = self.plan_of(row, charge) else { continue };
+            let Some((plan, as_stated)) = self.plan_of(row, charge, object) else { continue };
             for (at, &id) in charge.counters.iter().enumerate() {
                 let Some(counted) = plan.counted().get(at) else { break };
                 let given = charge.given.and_then(|_| limit_at(&plan, at, charge, as_stated));
@@ -220,17 +220,17 @@ impl<'a> DecisionContext<'a> {
         Ok(())
     }
 
-    /// The plan that applies to a charge, and the argument `as_stated` of [`limit_at`].
+    /// The plan that applies to a charge, and the argument `as_stated` of [`limit_at`]. `object` is the plan of its override object.
     #[inline(always)]
-    fn plan_of<'r>(&self, row: &'r PolicyRow, charge: &Charge) -> Option<(PlanRef<'r>, bool)>
-    where
-        'a: 'r,
-    {
+    fn plan_of<'r>(
+        &self,
+        row: &'r PolicyRow,
+        charge: &Charge,
+        object: Option<PlanRef<'r>>,
+    ) -> Option<(PlanRef<'r>, bool)> {
         let overridden = charge.resolved.overridden;
         // Where an object has no effect or no limits, those of the policy apply.
-        if matches!(overridden, Overridden::Object(_))
-            && let Some(plan) = self.overrides.plan(row, overridden).filter(|plan| !plan.stated().is_empty())
-        {
+        if let Some(plan) = object.filter(|plan| !plan.stated().is_empty()) {
             return Some((plan, true));
         }
         Some((PlanRef::Shared(row.plan(overridden.inline())?), self.level.matches_given_limit_as_stated()))
@@ -245,7 +245,11 @@ impl<'a> DecisionContext<'a> {
     where
         'a: 'r,
     {
-        let plan = self.plan_of(row, charge);
+        let object = match charge.resolved.overridden {
+            overridden @ Overridden::Object(_) => self.overrides.plan(row, overridden),
+            _ => None,
+        };
+        let plan = self.plan_of(row, charge, object);
         charge.counters.iter().enumerate().map_while(move |(at, id)| {
             let limit = match *plan.as_ref()? {
                 (PlanRef::Shared(plan), as_stated) => limit_at(plan, at, charge, as_stated)?,

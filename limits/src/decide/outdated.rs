@@ -8,6 +8,7 @@ use crate::log::outcome::Outcome;
 use crate::policy::Enforcement;
 use crate::policy::calendar::Calendar;
 use crate::policy::quota_override::Overridden;
+use crate::tables::override_table::PlanRef;
 use crate::tables::policy_table::PolicyRow;
 
 impl<'a> DecisionContext<'a> {
@@ -24,14 +25,15 @@ impl<'a> DecisionContext<'a> {
         if is_outdated { Err(Box::new(Outcome::Rematch)) } else { Ok(()) }
     }
 
-    /// The policy of a charge, unless the charge is outdated. `domain` is that of the earlier charges of its request.
+    /// The policy of a charge and the plan of its override object, unless the charge is outdated.
+    /// `domain` is that of the earlier charges of its request.
     #[inline(always)]
     pub(super) fn verified_row(
         &self,
         revision: u64,
         charge: &Charge,
         domain: &mut Option<&'a str>,
-    ) -> Result<&'a PolicyRow, Box<Outcome>> {
+    ) -> Result<(&'a PolicyRow, Option<PlanRef<'a>>), Box<Outcome>> {
         let row = self.table.row(charge.policy).filter(|row| {
             row.domain_revision == revision
                 && domain.replace(&row.policy.domain).is_none_or(|earlier| earlier == row.policy.domain)
@@ -44,11 +46,10 @@ impl<'a> DecisionContext<'a> {
             && charge.resolved.overrides_revision >= self.overrides.revision_of(row)
             && charge.counters.len() == row.policy.limits.len();
         if is_plain {
-            return Ok(row);
+            return Ok((row, None));
         }
-        self.other_override(row, charge)
-            .or_else(|| self.other_date(row, charge))
-            .map_or(Ok(row), |it| Err(Box::new(it)))
+        let object = self.verified_override(row, charge)?;
+        self.other_date(row, charge).map_or(Ok((row, object)), |it| Err(Box::new(it)))
     }
 
     /// The same for an adjustment. Its policy may be disabled, and it waits for the date in any policy.
@@ -56,7 +57,8 @@ impl<'a> DecisionContext<'a> {
         let row = self.table.row(charge.policy).filter(|row| row.domain_revision == *revision);
         let Some(row) = row.filter(|_| !self.table.is_kept(charge.policy)) else { return Some(Outcome::Rematch) };
         let without_date = || self.awaits_date(row, charge).then_some(Outcome::OtherDate(None));
-        self.other_override(row, charge).or_else(without_date).or_else(|| self.other_date(row, charge))
+        let other_override = self.verified_override(row, charge).err().map(|it| *it);
+        other_override.or_else(without_date).or_else(|| self.other_date(row, charge))
     }
 
     /// The outcome of a request that would begin periods of these accounts, and lacks their bounds.
@@ -66,8 +68,8 @@ impl<'a> DecisionContext<'a> {
         Outcome::OtherCalendars(Box::new(OtherCalendars { date, by_account }))
     }
 
-    fn other_override(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {
-        let changed = || Some(Outcome::OverridesChanged { revision: self.overrides.revision() });
+    fn verified_override(&self, row: &PolicyRow, charge: &Charge) -> Result<Option<PlanRef<'a>>, Box<Outcome>> {
+        let changed = || Err(Box::new(Outcome::OverridesChanged { revision: self.overrides.revision() }));
         // The first comparison saves a lookup: no policy's revision is above the table's.
         let matched = charge.resolved.overrides_revision;
         if matched < self.overrides.revision() && matched < self.overrides.revision_of(row) {
@@ -75,14 +77,18 @@ impl<'a> DecisionContext<'a> {
         }
         let Overridden::Object(id) = charge.resolved.overridden else {
             let limits = row.limits(charge.resolved.overridden.inline());
-            return limits.is_none_or(|limits| limits.len() != charge.counters.len()).then_some(Outcome::Rematch);
+            let fits = limits.is_some_and(|limits| limits.len() == charge.counters.len());
+            return if fits { Ok(None) } else { Err(Box::new(Outcome::Rematch)) };
         };
         let Some(object) = self.overrides.in_force_for(row, id) else { return changed() };
         if charge.counters.len() != object.plan.stated().len() {
             return changed();
         }
         let is_doubted = object.expires_at.is_some() && self.date.is_doubted();
-        (is_doubted && !self.level.has_one_rule_without_date()).then_some(Outcome::OtherDate(None))
+        if is_doubted && !self.level.has_one_rule_without_date() {
+            return Err(Box::new(Outcome::OtherDate(None)));
+        }
+        Ok(Some(object.plan))
     }
 
     fn other_date(&self, row: &PolicyRow, charge: &Charge) -> Option<Outcome> {

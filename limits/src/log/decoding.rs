@@ -166,6 +166,7 @@ fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard:
     Ok(rest)
 }
 
+#[inline(always)]
 fn take_bounds(bytes: &mut &[u8]) -> postcard::Result<Bounds> {
     Ok(Bounds { start: take_long_number(bytes)?, end: take_long_number(bytes)? })
 }

@@ -76,6 +76,7 @@ impl Account {
     }
 
     /// The account in a counter, whatever has become of its book. `None` for any other counter.
+    #[inline(always)]
     pub fn decode(id: CounterId, value: &CounterValue) -> Option<Self> {
         let CounterLayout::Account(bytes) = &value.layout else { return None };
         let [opened, total, end_word] = value.words.0;

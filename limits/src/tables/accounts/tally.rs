@@ -159,6 +159,7 @@ impl Tally {
     }
 
     /// The limit that its row shows: that of its plan, or what higher plans have covered.
+    #[inline]
     pub fn covering_limit(&self) -> u64 {
         self.limit_without(None)
     }

@@ -73,6 +73,7 @@ impl Counters {
         self.get_labelled(id, policy).map(|(value, _)| value)
     }
 
+    #[inline(always)]
     pub fn get_labelled(&self, id: CounterId, policy: PolicyId) -> Option<(CounterValue, Label)> {
         let shard = &self.shards[shard_of(id)];
         let counter = shard.counters.get(id)?;

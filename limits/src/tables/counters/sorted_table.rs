@@ -88,6 +88,7 @@ impl<T: Record> FromIterator<T> for SortedTable<T> {
 }
 
 impl<T: Record> SortedTable<T> {
+    #[inline]
     pub fn get(&self, id: CounterId) -> Option<&T> {
         self.at(self.find(id).ok()?)
     }

@@ -44,7 +44,7 @@ struct CachedPlan {
     policy: Arc<Policy>,
     limits: Box<[u8]>,
     /// `None` if the limits do not fit the policy.
-    plan: Option<Plan>,
+    plan: Option<Box<Plan>>,
 }
 
 /// It is written once, so that readers on any thread borrow from it without a lock.
@@ -60,18 +60,17 @@ pub(super) struct PlanCache {
 impl PlanCache {
     /// The plan of a policy with the limits of an entry. `None` if they do not fit.
     pub fn get(&self, row: &PolicyRow, entry: &PreparedEntry) -> Option<PlanRef<'_>> {
-        let (slots, limits) = (self.slots.get_or_init(|| (0..SLOTS).map(|_| Slot::new()).collect()), entry.limits());
-        for shift in [0, 16, 32, 48] {
-            let position = (row.key.0 >> shift) % SLOTS + u64::from(entry.limits_hash % RANGE_SLOTS);
-            let cached = slots.get(usize::try_from(position % SLOTS).ok()?)?.get_or_init(|| {
-                let policy = Arc::clone(&row.policy);
-                Box::new(CachedPlan { plan: compile(&policy, limits), policy, limits: limits.into() })
-            });
+        let slots = self.slots.get_or_init(|| (0..SLOTS).map(|_| Slot::new()).collect());
+        let limits = entry.limits();
+        for quarter in 0..4 {
+            let position = (row.key.0 >> (16 * quarter)) % SLOTS + u64::from(entry.limits_hash % RANGE_SLOTS);
+            let slot = slots.get(usize::try_from(position % SLOTS).ok()?)?;
+            let cached = slot.get().map_or_else(|| fill(slot, &row.policy, limits), Box::as_ref);
             if Arc::ptr_eq(&cached.policy, &row.policy) && *cached.limits == *limits {
-                return cached.plan.as_ref().map(PlanRef::Shared);
+                return cached.plan.as_deref().map(PlanRef::Shared);
             }
         }
-        Some(PlanRef::Uncached(Box::new(compile(&row.policy, limits)?)))
+        compile(&row.policy, limits).map(PlanRef::Uncached)
     }
 
     /// Frees all slots for the plans that are in use now.
@@ -88,8 +87,15 @@ impl PlanCache {
 }
 
 #[cold]
-fn compile(policy: &Arc<Policy>, limits: &[u8]) -> Option<Plan> {
-    Plan::with_values(policy, &postcard::from_bytes::<Vec<LimitValues>>(limits).ok()?)
+fn fill<'a>(slot: &'a Slot, policy: &Arc<Policy>, limits: &[u8]) -> &'a CachedPlan {
+    slot.get_or_init(|| {
+        Box::new(CachedPlan { plan: compile(policy, limits), policy: Arc::clone(policy), limits: limits.into() })
+    })
+}
+
+#[cold]
+fn compile(policy: &Arc<Policy>, limits: &[u8]) -> Option<Box<Plan>> {
+    Plan::with_values(policy, &postcard::from_bytes::<Vec<LimitValues>>(limits).ok()?).map(Box::new)
 }
 
 /// Tables are equal whatever they have cached.

@@ -84,6 +84,7 @@ pub(super) struct History {
 }
 
 /// Every decision reads a head, and the derived decoder would take three times as long.
+#[inline(always)]
 fn take_head(bytes: &mut &[u8], total: u64) -> postcard::Result<Head> {
     Ok(Head {
         book: take_long_number(bytes)?,
