@@ -183,6 +183,11 @@ impl Part {
         format!("{self:?}").to_lowercase()
     }
 
+    /// The page compares Quorate with others, and not with its past.
+    fn is_published(self) -> bool {
+        !matches!(self, Self::Previous)
+    }
+
     async fn measure(self, options: Options, sizes: Sizes) -> Result<Vec<Figure>, String> {
         match self {
             Self::Peers => peers::measure(options).await,
@@ -241,6 +246,10 @@ pub async fn run(part: Part, options: Options, sizes: Sizes, has_default_sizes: 
         return Ok(());
     }
     let section = section?;
+    if !part.is_published() {
+        println!("\n{section}");
+        return Ok(());
+    }
     if options.runs < RUNS_PUBLISHED || options.seconds < SECONDS_PUBLISHED || cfg!(debug_assertions) {
         let needs = format!("an optimized build, and {RUNS_PUBLISHED} runs of {SECONDS_PUBLISHED} s or more");
         println!("\n{section}{} is unchanged: it needs {needs}", page::PATH);

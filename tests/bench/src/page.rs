@@ -94,11 +94,12 @@ mod tests {
     #[test]
     fn every_part_has_a_template_and_replaces_only_its_own_section() {
         let mut page = repository_text(PATH);
-        for part in Part::value_variants() {
-            assert!(template(*part).contains('{'));
+        assert!(Part::value_variants().iter().all(|part| template(*part).contains('{')));
+        let published = || Part::value_variants().iter().filter(|part| part.is_published());
+        for part in published() {
             page = replace_section(&page, &part.name(), "NEW\n").unwrap();
         }
-        assert_eq!(page.matches("-->\nNEW\n<!-- end").count(), Part::value_variants().len());
+        assert_eq!(page.matches("-->\nNEW\n<!-- end").count(), published().count());
         assert!(replace_section("# A\n", "peers", "").is_err());
     }
 }
