@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 mod accounts;
 mod bindings;
+mod frozen_leader;
 mod invoices;
 mod level_4_state;
 mod level_5_state;
