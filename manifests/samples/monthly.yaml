@@ -1,4 +1,4 @@
-# The policy of the README: each client gets two requests in a calendar month, and an account that records them.
+# Each client gets two requests in a calendar month, and an account that records them.
 apiVersion: quorate.dev/v1alpha1
 kind: QuotaPolicy
 metadata: {name: free, namespace: shop}

@@ -6,7 +6,7 @@ use std::fs::read_to_string;
 use std::path::Path;
 
 use quorate_harness::files::{repository_path, repository_text};
-use quorate_harness::readme::{INSTALL, PROTOCOLS, TRY_IT};
+use quorate_harness::readme::{INSTALL, TRY_IT};
 
 use crate::markdown::prose;
 
@@ -14,7 +14,7 @@ const COMPLAINTS: &str = "tests/COMPLAINTS.md";
 const RUNBOOK_TESTS: &str = "tests/RUNBOOK.md";
 
 /// The tests that read the sections named here run the commands in `console` blocks. `tests/system/first_run`
-/// runs `make run`. The gate runs `make test`. The next test checks the `yaml` block.
+/// runs `make run`. The gate runs `make test`. The next test checks the `yaml` block. The middleware is from a tested recipe.
 #[test]
 fn readme_is_short_and_shows_only_commands_that_tests_run() {
     let page = repository_text("README.md");
@@ -25,11 +25,12 @@ fn readme_is_short_and_shows_only_commands_that_tests_run() {
             (Some(_), Some(_)) => language = None,
             (Some(opened), None) => {
                 language = Some(opened);
-                let is_tested = opened == "console" && [TRY_IT, INSTALL, PROTOCOLS].contains(&section);
+                let is_tested = opened == "console" && [TRY_IT, INSTALL].contains(&section);
                 let is_policy = opened == "yaml" && section == TRY_IT;
-                assert!(is_tested || is_policy || opened == "sh", "a block of {opened:?} below {section:?}");
+                assert!(is_tested || is_policy || ["sh", "python"].contains(&opened), "a block of {opened:?} below {section:?}");
             }
             (None, Some("sh")) => shown.push(line),
+            (None, Some("python")) => assert!(repository_text("docs/recipes/api-key.md").contains(line), "{line}"),
             (None, None) if line.starts_with("## ") => section = line,
             _ => {}
         }
@@ -37,18 +38,20 @@ fn readme_is_short_and_shows_only_commands_that_tests_run() {
     assert_eq!(shown, ["make run", "make test"]);
 }
 
-/// The README applies this sample, so the tests that run its commands also test the policy that it shows.
+/// Each page applies its sample, so the tests that run its commands also test the policy that it shows.
 #[test]
-fn readme_shows_the_sample_policy_that_it_applies() {
-    const SAMPLE: &str = "manifests/samples/monthly.yaml";
-    let (page, sample) = (repository_text("README.md"), repository_text(SAMPLE));
-    let blocks = page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let without_comments: String = sample.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect();
-    assert_eq!(blocks.collect::<Vec<_>>(), [without_comments.as_str()]);
-    assert!(
-        page.contains(&format!("$ ./ratelimiter apply --prune=false -f {SAMPLE}\n")),
-        "the README does not apply {SAMPLE}"
-    );
+fn pages_show_the_sample_policies_that_they_apply() {
+    for (path, sample) in
+        [("README.md", "manifests/samples/per-client.yaml"), ("docs/billing.md", "manifests/samples/monthly.yaml")]
+    {
+        let page = repository_text(path);
+        let blocks = page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
+        let without_comments: String =
+            repository_text(sample).split_inclusive('\n').filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(blocks.collect::<Vec<_>>(), [without_comments.as_str()]);
+        let command = format!("$ ./ratelimiter apply --prune=false -f {sample}\n");
+        assert!(page.contains(&command), "{path} does not apply {sample}");
+    }
 }
 
 /// Collects the names of all tests below a folder, and of the scenarios for Kubernetes.

@@ -51,9 +51,7 @@ async fn make_run_starts_the_cluster_of_the_readme() {
         .await;
     }
     figure(&format!("make run: three nodes are ready after {:.0?}", started.elapsed()));
-    let mut terminal = Terminal::new(checkout.join("ratelimiter"), checkout, local);
-    terminal.expect_current_month().await;
-    for heading in [TRY_IT, PROTOCOLS] {
-        terminal.run_section(&repository_path("README.md"), heading).await;
-    }
+    let terminal = Terminal::new(checkout.join("ratelimiter"), checkout, local);
+    terminal.run_section(&repository_path("README.md"), TRY_IT).await;
+    terminal.run_section(&repository_path("docs/which-api.md"), PROTOCOLS).await;
 }

@@ -12,8 +12,8 @@ pub use terminal::Terminal;
 pub const TRY_IT: &str = "## Try it";
 /// The heading of the section in which users install the operator.
 pub const INSTALL: &str = "## Install on Kubernetes";
-/// The heading of the section with a request for each protocol.
-pub const PROTOCOLS: &str = "## Protocols";
+/// The heading of the section of `docs/which-api.md` with a request for each protocol.
+pub const PROTOCOLS: &str = "## Try each API";
 
 /// A command and the output that the page shows.
 #[derive(Clone, Debug, PartialEq, Eq)]

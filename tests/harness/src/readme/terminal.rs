@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::cluster::{ADMIN_PORT, DATA_PORT, TIMEOUT, poll_every};
 use crate::grpc::OK;
 
-/// The start and the end of the month in the README's CSV.
+/// The start and the end of the month in the CSV of `docs/billing.md`.
 const SHOWN_MONTH: &str = "2026-12-01T00:00:00Z,2027-01-01T00:00:00Z";
 /// How much of a month must be left for the commands that use its quota.
 const MONTH_LEFT_MIN: Duration = Duration::from_mins(1);
@@ -45,7 +45,7 @@ impl<AddressOf: Fn(u16) -> SocketAddr> Terminal<AddressOf> {
         self.differences.push(Difference { shown: shown.to_owned(), expected: expected.to_owned() });
     }
 
-    /// Expects the cluster's month in place of the README's, and returns its first day. If the month is about to end,
+    /// Expects the cluster's month in place of the page's, and returns its first day. If the month is about to end,
     /// this waits for the next one, because a new month would renew the quota between two commands.
     pub async fn expect_current_month(&mut self) -> NaiveDate {
         let mut client = Client::new((self.address_of)(DATA_PORT));
