@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use mimalloc::MiMalloc;
 use quorate_node::cli::Cli;
 
@@ -11,7 +10,7 @@ use quorate_node::cli::Cli;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    quorate_node::cli::run(Cli::parse())
+    quorate_node::cli::run(Cli::from_command_line())
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -27,6 +27,7 @@ mod backup;
 mod call;
 mod certs;
 mod columns;
+mod command_line;
 mod credential_files;
 mod dev;
 mod evaluator;
@@ -78,22 +79,22 @@ pub enum Command {
     ///
     /// See docs/reference/policy-tests.md.
     Test(policy_test::TestArgs),
-    /// Show whom policies would have denied in an access log, without a cluster
+    /// Show which requests of an access log the policies would deny
     ///
-    /// See docs/reference/replay.md.
+    /// Needs no cluster. See docs/reference/replay.md.
     Replay(replay::ReplayArgs),
-    /// Replace the policies, overrides and bindings of the admin API with those of files; --prune=false only adds and
-    /// changes. Needs an admin port
+    /// Apply files of policies, overrides and bindings to a cluster
     ///
-    /// By default, this replaces all policies of the owner `api`. See docs/guides/policies.md#through-the-http-api.
+    /// By default, the files replace all policies of the owner `api`. With --prune=false, nothing is deleted. Needs an
+    /// admin port. See docs/guides/policies.md#through-the-http-api.
     Apply(apply::ApplyArgs),
-    /// List the names of policies, overrides or bindings, or print one of them
+    /// List policies, overrides or bindings, or print one of them
     ///
     /// See docs/reference/policy-files.md#ratelimiter-get-and-delete.
     Get(objects::get::GetArgs),
-    /// Delete one policy, override or binding. Needs an admin port
+    /// Delete one policy, override or binding
     ///
-    /// See docs/reference/policy-files.md#ratelimiter-get-and-delete.
+    /// Needs an admin port. See docs/reference/policy-files.md#ratelimiter-get-and-delete.
     Delete(objects::delete::DeleteArgs),
     /// Show the members of the cluster
     ///
@@ -103,30 +104,30 @@ pub enum Command {
     ///
     /// See docs/guides/top.md.
     Top(top::TopArgs),
-    /// Show what would be decided about a request of a client or to a route, and why
+    /// Show whether a request would be admitted, and why
     Explain(explain::ExplainArgs),
-    /// Unblock a client, and delete its hits in one policy. Needs an admin port
+    /// Unblock a client, and delete its hits in one policy
     ///
-    /// See docs/guides/top.md#reset-a-client.
+    /// Needs an admin port. See docs/guides/top.md#reset-a-client.
     Reset(reset::ResetArgs),
-    /// Show what the clients of a policy have used, or export that as CSV or JSON
+    /// Show the usage of a policy's clients, or export it as CSV or JSON
     ///
     /// See docs/guides/accounts.md#read-accounts.
     #[command(after_help = accounts::HELP)]
     Accounts(accounts::AccountsArgs),
-    /// Grant or refund an amount to a client, set what it has used, or delete its account. Needs an admin port, or a token
+    /// Grant or refund quota, set a client's usage, or delete its account
     ///
-    /// See docs/guides/accounts.md#adjust-an-account.
+    /// Needs an admin port, or a token. See docs/guides/accounts.md#adjust-an-account.
     #[command(after_help = accounts::adjust::HELP)]
     Adjust(accounts::adjust::AdjustArgs),
-    /// Show which accounts have reached a threshold; --follow waits for more
+    /// Show which accounts have reached a threshold
     ///
     /// See docs/guides/accounts.md#follow-events.
     #[command(after_help = accounts::events::HELP)]
     Events(accounts::events::EventsArgs),
     /// Send a request to the admin API of a node, and print the response
     Call(call::CallArgs),
-    /// Run a command while holding a lock: `ratelimiter lock NAME -- COMMAND`
+    /// Run a command while holding a lock
     ///
     /// See docs/guides/locks.md#run-a-command-under-a-lock and docs/guides/locks.md#exit-codes.
     #[command(after_help = lock::HELP)]
@@ -143,7 +144,7 @@ pub enum Command {
         #[arg(last = true)]
         command: Vec<OsString>,
     },
-    /// Create certificates and keys for a cluster without Kubernetes, or renew them
+    /// Create or renew certificates and keys, outside Kubernetes
     ///
     /// See docs/guides/tls.md#certificates-and-keys.
     Certs(certs::CertsArgs),
@@ -161,7 +162,7 @@ pub enum Command {
     /// See docs/guides/restore-nodes.md#restore-a-backup.
     #[command(after_help = backup::HELP)]
     Restore(backup::RestoreArgs),
-    /// Verify and describe a backup, or the data directory of a stopped node
+    /// Verify and describe a backup, or a stopped node's data directory
     ///
     /// For a data directory, it prints the identity, the snapshot and the log. See
     /// docs/debugging.md#inspect-a-data-directory.

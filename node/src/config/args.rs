@@ -1,7 +1,7 @@
 //! The settings as flags and environment variables, before they are parsed.
 //!
-//! `-h` shows the first paragraph of each setting's comment. `--help` shows all paragraphs, and `make generate` writes
-//! docs/reference/settings.md from that.
+//! `ratelimiter --help-all` shows the comment of each setting, and `make generate` writes docs/reference/settings.md
+//! from that.
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
@@ -33,8 +33,9 @@ pub struct ServeArgs {
     /// The node creates it if needed. Two processes cannot share a directory: the second refuses to start. RAFT_VOL_DIR
     /// and --raft-vol-dir are aliases. If both variables are set, they must be equal.
     ///
-    /// Set it in a container, because the default changes with the host name. A node that would start empty next to data
-    /// that may be its own stops, and names that data. See docs/guides/nodes.md#keep-the-data-directory.
+    /// Set it in a container, because the default changes with the host name. If the directory is empty but the node
+    /// finds data nearby that may be its own, the node exits and prints that path. See
+    /// docs/guides/nodes.md#keep-the-data-directory.
     ///
     /// Example: DATA_DIR=/var/lib/quorate
     #[arg(
@@ -91,7 +92,7 @@ pub struct ServeArgs {
 
     /// The DNS server that resolves the names in `CLUSTERS` [default: the system's servers]
     ///
-    /// Give `IP:PORT`; the default port is 53. /etc/hosts always comes first. The node uses earlier answers only while
+    /// Give `IP:PORT`; the default port is 53. /etc/hosts always comes first. The node uses cached answers only while
     /// DNS fails. See docs/guides/nodes.md#dns-discovery.
     ///
     /// Example: DNS_SERVER=10.96.0.10:53
@@ -151,8 +152,8 @@ pub struct ServeArgs {
 
     /// How long a node that stops or leaves waits for running responses [default: 2m, but 12s in a pod]
     ///
-    /// After DRAIN_DELAY, a node takes no new streams of external processing, and waits for the open ones. Let its
-    /// supervisor wait for both times, and 20 s more. The operator sets 2m. See
+    /// After DRAIN_DELAY, a node takes no new streams of external processing, and waits for the open ones. Give the
+    /// process DRAIN_DELAY + STREAM_DRAIN_TIMEOUT + 20 s to stop before it is killed. The operator sets 2m. See
     /// docs/reference/grpc.md#when-a-node-stops.
     ///
     /// Example: STREAM_DRAIN_TIMEOUT=10m
@@ -183,9 +184,9 @@ pub struct ServeArgs {
 
     /// The health port: TCP, for /health, /ready and /metrics [default: SERVER_PORT + 300]
     ///
-    /// It has a separate limit of 256 connections, at which a new one replaces the oldest. Point probes and scrapers at
-    /// this port. The data port serves the same endpoints, but probes there can fail on a healthy node when clients use
-    /// up its connections.
+    /// It has a separate limit of 256 connections. At that limit, a new connection replaces the oldest. Point probes
+    /// and scrapers at this port. The data port serves the same endpoints, but probes there can fail on a healthy node
+    /// when clients use up its connections.
     ///
     /// Example: HEALTH_PORT=8380
     #[arg(long, env = "HEALTH_PORT", value_name = "PORT", hide_env_values = true, help_heading = PORTS)]
@@ -405,8 +406,7 @@ pub struct ServeArgs {
     ///
     /// A target is the path of the module that logs, and each log line shows it. It begins with quorate_node_server,
     /// quorate_node_replica, quorate_node_network or quorate_node_storage, or with quorate_node::cli for the commands.
-    /// quorate_node=debug selects all of them. Filters also accept the targets of earlier versions; see
-    /// docs/reference/versions.md#log-targets.
+    /// quorate_node=debug selects all of them. For other accepted targets, see docs/reference/versions.md#log-targets.
     ///
     /// Example: LOG=info,quorate_node_network::gossip=debug
     #[arg(long, env = "LOG", value_name = "FILTER", hide_env_values = true, help_heading = LOGGING)]
@@ -454,7 +454,6 @@ pub struct ServeArgs {
         long,
         env = "STOP_WITH_STDIN",
         value_name = "BOOL",
-        hide_short_help = true,
         hide_env_values = true,
         help_heading = CHILD
     )]

@@ -5,6 +5,9 @@ use std::process::Command;
 
 use crate::Result;
 
+/// The flag with which `ratelimiter` adds the settings to its help.
+const HELP_ALL: &str = "--help-all";
+
 /// The help of one command.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Help {
@@ -38,12 +41,20 @@ pub struct Entry {
 
 impl Help {
     pub fn of(program: &Path, subcommand: Option<&str>) -> Result<Self> {
-        let mut command = Command::new(program);
-        // The help shows the values of variables, and wraps its lines at COLUMNS.
-        command.args(subcommand).arg("--help").env_clear().env("COLUMNS", "100000");
-        let output =
-            command.output().map_err(|error| format!("{}: {error}; `make generate` builds it", program.display()))?;
-        let help = Self::parse(&String::from_utf8(output.stdout)?);
+        let printed = |flag: &str| -> Result<String> {
+            let mut command = Command::new(program);
+            // The help shows the values of variables, and wraps its lines at COLUMNS.
+            command.args(subcommand).arg(flag).env_clear().env("COLUMNS", "100000");
+            let output = command
+                .output()
+                .map_err(|error| format!("{}: {error}; `make generate` builds it", program.display()))?;
+            Ok(String::from_utf8(output.stdout)?)
+        };
+        let mut text = printed("--help")?;
+        if text.contains(HELP_ALL) {
+            text = printed(HELP_ALL)?;
+        }
+        let help = Self::parse(&text);
         Ok(help.map_err(|error| format!("{} {} --help: {error}", program.display(), subcommand.unwrap_or_default()))?)
     }
 
@@ -57,7 +68,7 @@ impl Help {
             // clap indents a flag by up to 6 columns, and the lines of its description by 10.
             let entries = block[1..].chunk_by(|_, next| is_indented(next, 7)).map(Entry::parse);
             let mut entries = entries.collect::<Result<Vec<_>>>()?;
-            entries.retain(|entry| !["help", "-h, --help", "-V, --version"].contains(&entry.syntax.as_str()));
+            entries.retain(|entry| !["help", "-h, --help", HELP_ALL, "-V, --version"].contains(&entry.syntax.as_str()));
             help.sections.push(Section { title: block[0].trim_end_matches(':').to_owned(), entries });
         }
         help.sections.retain(|section| !section.entries.is_empty());

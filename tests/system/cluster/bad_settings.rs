@@ -173,6 +173,36 @@ async fn unknown_flag_or_command_prints_the_usage() {
     }
 }
 
+/// What the program prints on a terminal of 80 columns. It must exit with `code`.
+fn printed(argument: &str, code: i32) -> String {
+    let mut command = std::process::Command::new(quorate_harness::cluster::binary());
+    let output = command.arg(argument).env_clear().env("COLUMNS", "80").output().unwrap();
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn help_fits_one_screen_and_says_where_the_settings_are() {
+    for argument in ["--help", "-h", "help"] {
+        let text = printed(argument, 0);
+        assert!(text.lines().count() <= 40, "{text}");
+        for part in ["\n  dev ", "\n  inspect ", "--help-all", "docs/reference/settings.md"] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
+    let text = printed("--help-all", 0);
+    assert!(text.contains("--server-port <PORT>") && text.contains("SERVER_PORT=8080"), "{text}");
+}
+
+#[test]
+fn mistyped_command_suggests_no_hidden_command() {
+    for argument in ["serve", "supervise", "exec-with"] {
+        let text = printed(argument, 2);
+        assert!(text.contains(argument) && !text.contains("-parent"), "{text}");
+    }
+    assert!(printed("stauts", 2).contains("'status'"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn validate_command_reports_invalid_policy_files() {
     let cluster = ClusterBuilder::new(0).build().await;

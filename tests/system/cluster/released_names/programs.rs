@@ -61,10 +61,16 @@ pub fn add_documented_metrics(names: &mut Names, source: &Path) {
 /// Adds the flags and variables in the `--help` of a command, and of its subcommands. `words` begins with the name of
 /// the program.
 pub fn add_command(names: &mut Names, program: &Path, words: &[&str]) {
-    let output = Command::new(program).args(&words[1..]).arg("--help").env_clear().output();
-    let output = output.unwrap_or_else(|error| panic!("{}: {error}; `make test-all` builds it", program.display()));
-    assert!(output.status.success(), "{words:?} --help: {output:?}");
-    let help = String::from_utf8(output.stdout).unwrap();
+    let printed = |flag: &str| {
+        let output = Command::new(program).args(&words[1..]).arg(flag).env_clear().output();
+        let output = output.unwrap_or_else(|error| panic!("{}: {error}; `make test-all` builds it", program.display()));
+        assert!(output.status.success(), "{words:?} {flag}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let mut help = printed("--help");
+    if help.contains("--help-all") {
+        help = printed("--help-all");
+    }
     let section = names.section(format!("command {}", words.join(" ")));
     for line in help.lines().filter(|line| (2..=6).contains(&indentation(line))) {
         let flags = line.split_whitespace().take_while(|word| word.starts_with('-'));
