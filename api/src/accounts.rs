@@ -41,11 +41,12 @@ pub struct PeriodAnswer {
     /// When it ends. `null` for a balance.
     #[schemars(extend("format" = "date-time"))]
     pub end: Option<String>,
-    /// What the period includes, without grants. It is `planLimit`, or more if a higher plan has covered more use
-    /// before a downgrade.
+    /// What the period includes, without grants. It equals `planLimit`, except after a downgrade: usage that the higher
+    /// plan has already covered stays included.
     pub limit: u64,
     /// The limit of the client's plan: the present one in an open period, and the last one in an ended period. For a
-    /// balance, the amount with which it started. Nodes before 0.5 do not send it.
+    /// balance, the amount with which it started.
+    // Nodes before 0.5 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_limit: Option<u64>,
     /// The sum of the period's grants.
@@ -56,20 +57,22 @@ pub struct PeriodAnswer {
     /// `used + drawn` was spent in the period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drawn: Option<u64>,
-    /// The part of `drawn` that no credit covers, for you to [invoice](../accounts.md#use-beyond-the-credit). Absent without
-    /// `drawn`, and while it is unknown because the period drew before feature level 6.
+    /// The part of `drawn` that no credit covers, for you to [invoice](../accounts.md#use-beyond-the-credit). Absent
+    /// without `drawn`, or if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overdrawn: Option<u64>,
-    /// What reservations hold that can still be settled. `limit + granted - used - reserved` is left. With `overflowTo`, their
-    /// part beyond the allowance shows on the balance.
+    /// The amount in reservations that can still be settled. The remaining quota is
+    /// `limit + granted - used - reserved`. With `overflowTo`, any amount reserved beyond the allowance appears on the
+    /// balance.
     pub reserved: u64,
     /// What is used beyond `limit + granted`. Reports, settlements and negative grants cause it on hard limits too.
     pub overage: u64,
-    /// Whether the period has ended, its grace is over, and nothing of it can be settled, so that it no longer changes.
+    /// Whether the period can no longer change: it has ended, its grace time is over, and none of its reservations can
+    /// be settled.
     #[serde(rename = "final")]
     pub is_final: bool,
     /// The keys that select the client's override, such as `plan`, with the values that the account
-    /// [remembers](../accounts.md#plans). An ended period has those that it ended with. Absent if they are not known.
+    /// [remembers](../accounts.md#plans). An ended period keeps its last values. Absent if they are not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<BTreeMap<String, String>>,
     /// Whether the plan's limit is [soft](../accounts.md#soft-limits). Absent whenever `keys` is.
@@ -124,8 +127,8 @@ pub struct PeriodList {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub adjustments: Option<Vec<AdjustmentAnswer>>,
-    /// Only in a list of ended periods, from feature level 5: whether the span has all its periods, and all are final.
-    /// A list is complete only if each of its pages says so.
+    /// Only in a list of ended periods: whether no period of the requested time span is missing, and all are final. A
+    /// list is complete only if each of its pages says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete: Option<bool>,
     /// Why the list is not complete yet. Each sentence begins with `not_ended:` or `not_final:`.
@@ -211,7 +214,7 @@ pub struct AdjustmentAnswer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub start: Option<String>,
-    /// The end of that period. Absent for a balance.
+    /// The end of the adjusted period. Absent for a balance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub end: Option<String>,
@@ -252,8 +255,8 @@ fn used_after(before: Figures, refund: u64) -> u64 {
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `id`, `client` and `name`")]
 #[schemars(rename = "Adjust", extend("oneOf" = [{"required": ["grant"]}, {"required": ["used"]}, {"required": ["refund"]}]))]
 pub struct AdjustBody {
-    /// An idempotency key, such as the id of a payment. It counts once in its policy while the adjustment is kept,
-    /// which is at least 35 days. More than 64 bytes need feature level 5.
+    /// An idempotency key, such as the id of a payment. A retry with the same `id` in the same policy changes nothing
+    /// while the adjustment is kept, which is at least 35 days.
     #[schemars(length(min = 1, max = ADJUSTMENT_ID_BYTES_MAX))]
     pub id: String,
     /// The values of all `countBy` keys. Further keys, such as `plan`, select the client's override. The account
@@ -270,17 +273,17 @@ pub struct AdjustBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = TOTAL_MAX))]
     pub used: Option<u64>,
-    /// The amount by which to lower what the period has spent. Credit that it has drawn returns first. Needs feature level 5.
+    /// The amount to subtract from the period's usage. Credit that the period has used is returned first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = TOTAL_MAX))]
     pub refund: Option<u64>,
-    /// A time in the period to change, in RFC 3339. That period must not be final. Defaults to now, and so counts a future
-    /// time. A balance ignores it. Needs feature level 5.
+    /// A time in the period to change, in RFC 3339. That period must not be final. Defaults to now. A future time
+    /// counts as now. A balance ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub time: Option<String>,
-    /// Why it is made, such as the number of a support case. A repetition may have another note; the first one stays.
-    /// Needs feature level 5.
+    /// The reason for the adjustment, such as the number of a support case. A retry may have another note; the first
+    /// one stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = NOTE_BYTES_MAX))]
     pub note: Option<String>,
@@ -297,12 +300,12 @@ pub struct AdjustAnswer {
     /// Whether the `id` had already counted, so that nothing was changed. If the client was deleted since, the only
     /// other field is `before`.
     pub repeated: bool,
-    /// The period just before the change; for a repetition, before the first one. Absent if that was made before
-    /// feature level 5.
+    /// The period just before the change. A retry returns the figures from before the original request, if they were
+    /// recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<FiguresAnswer>,
-    /// Only for a repetition without `time` whose period has ended since: that period, which has the change. Absent if the first one
-    /// was made before feature level 5, or is not among the client's latest 100 adjustments.
+    /// Only for a retry without `time`, if the adjusted period has ended since the original request: that period.
+    /// Absent if the adjustment is not among the client's latest 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_period: Option<PeriodAnswer>,
 }
@@ -314,7 +317,7 @@ pub struct AdjustAnswer {
 pub struct DeletedAnswer {
     /// Whether any account was deleted.
     pub deleted: bool,
-    /// Only if there were any: how many retired accounts were deleted that have more keys than the query names.
+    /// The number of deleted retired accounts that had more keys than the query names. Absent if 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retired: Option<u64>,
 }
@@ -371,8 +374,8 @@ pub struct ThresholdReached {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("const" = true))]
     pub denied: bool,
-    /// Whether the client is [cut off](../accounts.md#events) by this limit, together with its credit. Absent if the event was
-    /// written before feature level 6.
+    /// Whether the client is [cut off](../accounts.md#events) by this limit, together with its credit. Absent if
+    /// unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off: Option<bool>,
 }

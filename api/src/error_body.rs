@@ -13,7 +13,8 @@ use crate::error_code::ErrorCode;
 pub struct ErrorBody {
     /// What happened, to which object, and what to do. The text may change between releases.
     pub error: String,
-    /// The cause, for programs. Nodes before 0.5 do not send it.
+    /// The cause, for programs.
+    // Nodes before 0.5 do not send it.
     pub code: ErrorCode,
     /// The invalid fields of the body, for programs. Absent for any other error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -44,7 +45,8 @@ pub struct RateError {
     /// Always `false`.
     #[schemars(extend("const" = false))]
     result: bool,
-    /// The cause, for programs. Nodes before 0.5 do not send it.
+    /// The cause, for programs.
+    // Nodes before 0.5 do not send it.
     code: ErrorCode,
 }
 
@@ -61,6 +63,7 @@ pub struct MissedEvents {
     pub error: String,
     /// The cursor before the oldest event that is kept.
     pub next: String,
-    /// Always `missed_events`. Nodes before 0.5 do not send it.
+    /// Always `missed_events`.
+    // Nodes before 0.5 do not send it.
     pub code: ErrorCode,
 }

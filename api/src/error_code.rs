@@ -8,8 +8,8 @@ use serde::de::IntoDeserializer as _;
 use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-/// The cause of an error, for programs. A code never changes, but the text next to it may. Nodes before 0.5 send no
-/// code, and later releases may add codes: if the code is missing or unknown, rely on the status.
+/// The cause of an error, for programs. A code never changes, but the text next to it may. Later releases may add
+/// codes. If the code is missing or unknown, rely on the status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorCode {

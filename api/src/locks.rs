@@ -174,7 +174,7 @@ pub struct RenewedOwnerAnswer {
     /// The names of the last 100 of those locks.
     #[schemars(length(max = 100))]
     pub lost_names: Vec<String>,
-    /// Seconds until the first of them expires, measured from when the client sent the request.
+    /// Seconds until the owner's first lock or reservation expires, measured from when the client sent the request.
     pub expires_in_seconds: f64,
 }
 
@@ -195,7 +195,7 @@ pub struct OwnerAnswer {
     /// The names of the last 100 of those locks.
     #[schemars(length(max = 100))]
     pub lost_names: Vec<String>,
-    /// Seconds until the first of them expires. 0 if there are none.
+    /// Seconds until the owner's first lock or reservation expires. 0 if there are none.
     pub expires_in_seconds: f64,
 }
 

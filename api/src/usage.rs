@@ -18,7 +18,7 @@ pub struct DeniedAnswer {
     /// By `namespace/name`, how many requests each policy has denied. A `Shadow` policy counts those that it would have
     /// denied. Policies without denials are omitted.
     pub policies: BTreeMap<String, u64>,
-    /// The same for admitted requests that left less than 20 % of a limit. Absent if there are none.
+    /// By policy, how many admitted requests left less than 20 % of a limit. Absent if there are none.
     // Older nodes do not report them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub near_limit: BTreeMap<String, u64>,
@@ -79,17 +79,17 @@ pub struct AppliedPolicy {
     /// The conditions of the override that applies, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overridden_for: Option<String>,
-    /// That override as `namespace/name`, unless it is an inline override.
+    /// The override that applies, as `namespace/name`, unless it is an inline override.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_override: Option<String>,
-    /// Present only if that override exempts the client. `limits` is then empty.
+    /// Present only if an override exempts the client. `limits` is then empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
     /// Its limits. If the request is admitted, they show the state after the charge.
     pub limits: Vec<ExplainedLimit>,
-    /// Limits that the client can never reach because another matching policy is stricter, and how to fix that. For an
-    /// exceeded limit, also the `overrideKeys` that the request lacks, and why it denies a request without its cost. For an
-    /// account, whether several descriptors charge their hits to it.
+    /// Likely mistakes, as text. A warning appears if a stricter policy keeps the client from reaching a limit, or if
+    /// several descriptors charge the same account. For an exceeded limit, warnings name the `overrideKeys` that the
+    /// request lacks, and explain a denial of a request that has no cost.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// Up to 16 keys that decide which override applies, without those in `client`.
@@ -208,12 +208,13 @@ pub struct UsageAnswer {
     /// How many of those hits were denied.
     #[serde(default)]
     pub denied: u64,
-    /// Requests that matched no policy, the most frequent first. Each member keeps 32 entries. Empty in the usage of one
-    /// policy. While a member runs a release before 0.6, this and `latency` cover only the node that answers.
+    /// Requests that matched no policy, the most frequent first. Each member keeps 32 entries. Empty in the usage of
+    /// one policy.
     #[serde(default)]
     pub unmatched: Vec<UnmatchedRequests>,
-    /// A histogram of how long the members' decisions took since each member started. Subtract two answers to get that of
-    /// the time between them. Absent in the usage of one policy, and for a token that is limited to some domains.
+    /// A histogram of how long the members' decisions took since each member started. Subtract two responses to get the
+    /// histogram of the time between them. Absent in the usage of one policy, and for a token that is limited to some
+    /// domains.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub latency: Vec<LatencyBucket>,
 }

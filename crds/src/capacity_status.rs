@@ -8,7 +8,7 @@ use crate::quantity::Quantity;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CapacityStatus {
-    /// The maximum number of counters that is in force. Needs version 0.3.
+    /// The maximum number of counters that is in force.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counters_max: Option<i64>,
     /// The maximum that the operator has chosen for `memoryLimit`. Absent: the maximum comes from elsewhere, such as

@@ -113,8 +113,8 @@ pub const ALL_NAMESPACES: &str = "*";
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateLimitClusterSpec {
-    /// The number of pods. The largest odd number of at most five are voters, and the others are learners, because an
-    /// even number of voters is no safer.
+    /// The number of pods. One, three or five of them vote, because an even number of voters is no safer. The other
+    /// pods are learners.
     #[serde(default = "default_replicas")]
     #[schemars(range(min = 1, max = 9))]
     pub replicas: i32,
@@ -130,14 +130,15 @@ pub struct RateLimitClusterSpec {
     /// How pods are replaced after a change.
     #[serde(default)]
     pub rollout: Rollout,
-    /// How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move
-    /// to other pods. Requests can fail if it is too short. Absent: 10s.
+    /// How long a pod that stops or leaves keeps serving, from 0s to 5m. In that time, the Service and connected
+    /// clients move to other pods. Requests can fail if it is too short. Absent: 10s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "5m")).message("is out of bounds; give 0s to 5m"))]
     pub drain_delay: Option<Duration>,
-    /// How long a pod waits after `drainDelay` for running responses, so that it charges their true costs. The grace
-    /// period of the pods is both times, and 20s more. Absent: 2m, but 12s before generation 3 of the pod template.
-    /// With one replica, 2m means 12s, because Envoy may reach no pod meanwhile; any other value applies.
+    /// How long a pod waits after `drainDelay` for running responses, so that it can charge their real costs: 0s to 1h.
+    /// The pods' grace period is `drainDelay + streamDrainTimeout + 20s`. Absent: 2m, or 12s if
+    /// `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may
+    /// have no pod to call during the wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "1h")).message("is out of bounds; give 0s to 1h"))]
     pub stream_drain_timeout: Option<Duration>,
@@ -162,8 +163,9 @@ pub struct RateLimitClusterSpec {
     /// Labels and annotations for every object of this cluster, including its pods and claims. A change replaces the pods.
     #[serde(default, skip_serializing_if = "InheritedMetadata::is_empty")]
     pub inherited_metadata: InheritedMetadata,
-    /// The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only
-    /// when the cluster is created.
+    /// The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. Give 0 to
+    /// 1000000000000000 hits, and a window from 1ms to 8784h (366 days). The field is read only when the cluster is
+    /// created, and cannot change. Use a `QuotaPolicy` afterwards.
     #[serde(default = "default_limit")]
     #[schemars(length(max = 45), regex(pattern = r"^(none|[0-9]{1,16}/([0-9]+[dw]|([0-9]+(h|m|s|ms))+))$"))]
     #[x_kube(
@@ -191,14 +193,14 @@ pub struct RateLimitClusterSpec {
     /// How nodes encrypt what they send to each other. Absent: a new cluster encrypts, and an existing one keeps its mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// How clients prove who they are. Absent: they need not.
+    /// TLS and authentication for clients. Give `tlsSecretName`, `tokensSecretName` or both. Absent: neither is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<Clients>,
     /// Who may connect to the clients' ports. Absent: anyone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Network>,
-    /// Whether each node serves a page about the cluster at `/ui` on its data port. Everybody who reaches the port can then
-    /// see the names of clients and how much they use, unless `clients` asks for tokens.
+    /// Whether each node serves the web UI at `/ui` on its data port. Everybody who reaches the port can then see the
+    /// names of clients and how much they use, unless `clients` asks for tokens.
     #[serde(default)]
     pub ui: bool,
     /// Where the nodes send traces of requests. Absent: there are none.
@@ -215,12 +217,14 @@ pub struct RateLimitClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub connections_max: Option<u32>,
-    /// The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent:
-    /// as many as fit into the memory limit, up to 4000000. A maximum that was set before stays.
+    /// The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter.
+    /// Absent: as many as fit into the memory limit, up to 4000000. If a maximum was set explicitly before, the cluster
+    /// keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1000, max = 1_000_000_000))]
     pub counters_max: Option<u32>,
-    /// Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi.
+    /// Disk space that stays free on each volume, at most half of `storage.size`. A node with less does not lead.
+    /// Absent: 64Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_reserve: Option<Quantity>,
     /// What the nodes log, and in which format.
@@ -242,10 +246,11 @@ pub struct RateLimitClusterSpec {
     /// The Services for clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ClientService>,
-    /// Scheduled backups. Absent: there are none.
+    /// Scheduled backups, to either `s3` or `claimName`. Absent: there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
-    /// The backup from which the cluster starts, unless it or its claims have data. Absent: it starts empty.
+    /// The backup from which a new cluster starts. Ignored if the cluster or its claims have data. Absent: the cluster
+    /// starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
     /// Whether the operator stops changing this cluster. It still updates the status.
@@ -262,7 +267,8 @@ impl RateLimitClusterSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Storage {
-    /// The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion.
+    /// The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion, but cannot
+    /// shrink below `status.capacity.storage`.
     #[serde(default = "default_size")]
     #[x_kube(validation = Rule::new(format!("{}.compareTo(quantity('256Mi')) >= 0", Quantity::in_rule("self")))
         .message("is too small; give at least 256Mi"))]
@@ -286,7 +292,7 @@ impl Default for Storage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Retention {
-    /// What happens to them when the cluster is deleted.
+    /// What happens to the volumes when the cluster is deleted.
     #[serde(default = "retain")]
     pub on_delete: RetentionPolicy,
     /// What happens to a volume after its member was removed by scaling down.
@@ -314,8 +320,9 @@ pub struct Rollout {
     /// Who replaces the pods.
     #[serde(default)]
     pub strategy: RolloutStrategy,
-    /// The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that
-    /// delay is added. So is the time for which a pod has waited for running responses.
+    /// The time after which an operation is reported as stalled, from 30s to 24h. The operation still continues. The
+    /// deadline is extended by twice `drainDelay`, if that is set, and by the time that a pod has waited for running
+    /// responses.
     #[serde(default = "ten_minutes")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "30s", "24h"))
         .message("is out of bounds; give 30s to 24h"))]
@@ -340,13 +347,14 @@ pub enum RolloutStrategy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Recovery {
-    /// How long the old member of a pod must be unreachable before the pod's new, empty disk replaces it.
+    /// When a pod returns with an empty disk, its old member is replaced after being unreachable for this long: 10s to
+    /// 24h.
     #[serde(default = "two_minutes")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "10s", "24h"))
         .message("is out of bounds; give 10s to 24h"))]
     pub replace_lost_disk_after: Duration,
-    /// The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty
-    /// the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.
+    /// The minimum time between two replacements of lost disks, from 10s to 24h. It protects the data from a failure
+    /// that wipes one disk after another. It does not apply to a disk whose claim was deleted. Absent: 1h.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "10s", "24h"))
         .message("is out of bounds; give 10s to 24h"))]
@@ -381,7 +389,7 @@ pub struct Traces {
         regex(pattern = r"^http://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?(/[A-Za-z0-9._~/%-]*)?$")
     )]
     pub endpoint: String,
-    /// One of how many requests is traced, apart from those whose sender asks for it.
+    /// The sampling rate: nodes trace 1 in this many requests, and also those that the caller has sampled.
     #[serde(default = "default_one_in")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub one_in: u32,

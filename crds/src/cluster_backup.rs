@@ -22,18 +22,20 @@ pub const TEXT_CHARS_MAX: usize = 512;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(validation = Rule::new("has(self.s3) != has(self.claimName)").message("give either s3 or claimName"))]
 pub struct Backup {
-    /// When to make a backup: the schedule of a `CronJob`, such as `0 * * * *` or `@daily`.
+    /// When to make a backup: the schedule of a `CronJob`, such as `0 * * * *`. The fields are minute (0-59), hour
+    /// (0-23), day (1-31), month (1-12) and weekday (0-6, Sunday is 0). `@hourly`, `@daily`, `@weekly`, `@monthly` and
+    /// `@yearly` work too.
     #[schemars(length(min = 1, max = 128), regex(pattern = r"^(@[a-z]+( [0-9hms]+)?|[^ =]+( +[^ =]+){4})$"))]
     #[x_kube(validation = valid_schedule())]
     pub schedule: String,
-    /// The time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.
+    /// The IANA time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = r"^[A-Za-z][-+/_A-Za-z0-9]*$"))]
     // The second part fails to evaluate for a zone that the API server does not know.
     #[x_kube(validation = Rule::new("self != 'Local' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0")
         .message("is not a known time zone; give an IANA name such as Europe/Berlin or UTC"))]
     pub time_zone: Option<String>,
-    /// Whether no further backups are started. One that is running continues.
+    /// `true` pauses the schedule. A running backup continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,
     /// How many backups are kept. Older ones are deleted after a successful backup.
@@ -55,7 +57,8 @@ pub struct Backup {
     #[schemars(schema_with = "pod_schemas::labels")]
     #[x_kube(validation = foreign_keys())]
     pub pod_labels: BTreeMap<String, String>,
-    /// Annotations of these pods. They add to those of `spec.podTemplate`, or replace their values.
+    /// Annotations of the pods of backups and restores. They add to those of `spec.podTemplate`, or replace their
+    /// values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "pod_schemas::annotations")]
     #[x_kube(validation = foreign_keys())]
@@ -88,7 +91,8 @@ pub struct S3Bucket {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub ca_secret_name: Option<String>,
-    /// Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.
+    /// More environment variables: only `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`. For the keys, the endpoint and the
+    /// region, use their own fields.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "variables")]
     pub env: BTreeMap<String, String>,
@@ -120,7 +124,8 @@ pub struct S3Connection {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub ca_secret_name: Option<String>,
-    /// Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.
+    /// More environment variables: only `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`. For the keys, the endpoint and the
+    /// region, use their own fields.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "variables")]
     pub env: BTreeMap<String, String>,
@@ -137,8 +142,8 @@ pub struct Restore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512), regex(pattern = r"^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$"))]
     pub from: Option<String>,
-    /// Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never
-    /// does. Needs version 0.4.
+    /// Whether a new cluster starts empty if the directory `from` has no backup. `from` must then end with `/`. A
+    /// cluster that has lost its data never starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub optional: Option<bool>,
     /// How to reach S3. Absent: as `spec.backup.s3` says.
@@ -148,8 +153,8 @@ pub struct Restore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub claim_name: Option<String>,
-    /// How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the
-    /// longest `ttl` plus `lockDelay` ever granted, at least 1m.
+    /// How long the new cluster grants no locks and slots, from 0s to 24h. Clients may still hold some that they
+    /// acquired after the backup. Absent: the longest `ttl` plus `lockDelay` ever granted, at least 1m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "24h")).message("is out of bounds; give 0s to 24h"))]
     pub lock_pause: Option<Duration>,
@@ -166,7 +171,7 @@ pub struct BackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time")]
     pub last_failure_time: Option<Time>,
-    /// Why it failed.
+    /// Why the last failed backup failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub last_failure: Option<String>,
@@ -193,7 +198,7 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time")]
     pub completion_time: Option<Time>,
-    /// The backup that `spec.restore` has used. Needs version 0.6.
+    /// The backup that `spec.restore` has used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub file: Option<String>,

@@ -15,7 +15,8 @@ pub struct InheritedMetadata {
     #[schemars(schema_with = "pod_schemas::labels")]
     #[x_kube(validation = foreign_keys())]
     pub labels: BTreeMap<String, String>,
-    /// Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence.
+    /// Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence. The operator
+    /// reserves `argocd.argoproj.io/sync-options` and `compare-options`, to keep Argo CD from deleting volumes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "pod_schemas::annotations")]
     #[x_kube(validation = foreign_keys(), validation = claims_stay_protected())]

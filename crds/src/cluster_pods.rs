@@ -13,7 +13,8 @@ use crate::quantity::Quantity;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Image {
-    /// The image without its tag. The chart's value `nodeImage.repository` sets the default for new clusters.
+    /// The image without its tag, which is `spec.version`. The chart's value `nodeImage.repository` sets the default
+    /// for new clusters.
     #[serde(default = "default_repository")]
     #[schemars(length(min = 1, max = 255), regex(pattern = r"^[a-z0-9]([a-z0-9._:/-]*[a-z0-9])?$"))]
     #[x_kube(validation = Rule::new("!self.matches(':[^/]*$')")
@@ -101,7 +102,7 @@ pub enum Spread {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(validation = memory_request_within_limit())]
 pub struct Resources {
-    /// What the scheduler reserves.
+    /// What the scheduler reserves. A request must not exceed its limit.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "quantities")]
     pub requests: BTreeMap<String, Quantity>,
@@ -136,7 +137,8 @@ pub struct PodTemplate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<PodUser>,
     /// The generation of the pod template. Absent: the newest that the version supports. Set the current generation to
-    /// keep the template while you upgrade the version.
+    /// keep the template while you upgrade the version. `tls`, `clients`, `ui`, `traces`, `backup` and `restore` need
+    /// at least generation 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 3))]
     pub generation: Option<i32>,

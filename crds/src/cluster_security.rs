@@ -20,21 +20,22 @@ use crate::pod_schemas;
         .field_path(".issuerRef")
 )]
 pub struct Tls {
-    /// Whether nodes encrypt, and refuse others. A running cluster changes without interrupting requests.
+    /// Whether nodes require TLS from each other. You can change it in a running cluster without interrupting requests.
     #[serde(default)]
     pub mode: TlsMode,
     /// Who issues the nodes' certificate.
     #[serde(default)]
     pub issuer: Issuer,
     /// The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster's namespace. The certificate must contain the
-    /// URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`.
+    /// URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`. Required for `issuer: Secret`,
+    /// and not allowed otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
-    /// The issuer of cert-manager.
+    /// The issuer of cert-manager. Required for `issuer: CertManager`, and not allowed otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerRef>,
-    /// Any text. When it changes, the operator replaces all authorities, certificates and keys of the cluster.
+    /// Any text. When it changes, the operator replaces all CAs, certificates and keys of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub rotate: Option<String>,
@@ -90,7 +91,7 @@ fn issuer_group() -> String {
 #[x_kube(validation = Rule::new("has(self.tlsSecretName) || has(self.tokensSecretName)")
     .message("give tlsSecretName, tokensSecretName or both"))]
 pub struct Clients {
-    /// A Secret with `tls.crt` and `tls.key` for these ports and, if clients may show certificates, `ca.crt`.
+    /// A Secret with `tls.crt` and `tls.key` for the clients' ports. Add `ca.crt` to accept client certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tls_secret_name: Option<String>,

@@ -14,12 +14,12 @@ pub struct ClientService {
     /// The type of the Service that has the cluster's name. Absent: `ClusterIP`.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     pub type_: Option<ServiceType>,
-    /// Its annotations, such as those that configure a load balancer.
+    /// The annotations of the Service, such as those that configure a load balancer.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "pod_schemas::annotations")]
     #[x_kube(validation = foreign_keys())]
     pub annotations: BTreeMap<String, String>,
-    /// Which pods it prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.
+    /// Which pods the Service prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic_distribution: Option<TrafficDistribution>,
     /// Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC

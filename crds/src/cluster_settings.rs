@@ -94,7 +94,7 @@ pub(crate) fn env_schema(_: &mut SchemaGenerator) -> Schema {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Authorize {
-    /// The entries by which a request is counted.
+    /// The entries by which a request is counted. Each has either `header` or `uri: true`.
     #[schemars(length(min = 1, max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["key".to_owned()]))]
     pub descriptors: Vec<AuthorizeDescriptor>,
@@ -113,7 +113,7 @@ pub struct AuthorizeDescriptor {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256), regex(pattern = r"^[A-Za-z0-9_.-]+$"))]
     pub header: Option<String>,
-    /// Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header. Needs version 0.4.
+    /// Takes one entry of a list such as `X-Forwarded-For`: 1 is the last. Absent: the whole header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 16))]
     pub from_right: Option<i32>,

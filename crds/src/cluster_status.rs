@@ -68,15 +68,15 @@ pub struct RateLimitClusterStatus {
     /// The feature level: the highest that all members support.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<i64>,
-    /// When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no
-    /// operator manages the cluster.
+    /// When the nodes' peer certificate expires. It is renewed after two thirds of its lifetime, unless no operator
+    /// manages the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time")]
     pub certificate_expires_at: Option<Time>,
     /// The policies of this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies: Option<PoliciesStatus>,
-    /// The bound of counters, what they need, and the size of the volumes.
+    /// The maximum number of counters, the memory and disk space that they need, and the size of the volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<CapacityStatus>,
     /// The results of `spec.backup`.
@@ -121,7 +121,7 @@ pub struct Observed {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
-    /// The uids of the claims that had another class when it changed.
+    /// The uids of the claims to replace, because the storage class has changed.
     #[serde(default)]
     #[schemars(length(max = 32), inner(length(max = 253)))]
     pub outdated_claims: Vec<String>,
@@ -129,7 +129,7 @@ pub struct Observed {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub restarted_at: Option<String>,
-    /// The uids of the pods that it has yet to restart.
+    /// The uids of the pods that the operator has yet to restart.
     #[serde(default)]
     #[schemars(length(max = 32), inner(length(max = 253)))]
     pub outdated_pods: Vec<String>,
@@ -192,7 +192,7 @@ pub struct PoliciesStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 507)))]
     pub retained: Vec<String>,
-    /// The number of such policies; absent if there are none.
+    /// The number of retained policies; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained_count: Option<i64>,
     /// The overrides of these policies.
@@ -213,7 +213,7 @@ pub struct OverridesStatus {
     /// The number of objects of this kind that the cluster has from the operator.
     #[serde(default)]
     pub count: i64,
-    /// The number of those from before an adoption or a restore. They stay in force although their resources have not
+    /// The number of objects from before an adoption or a restore. They stay in force although their resources have not
     /// been applied yet.
     #[serde(default)]
     pub retained_count: i64,

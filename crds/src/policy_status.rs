@@ -30,18 +30,18 @@ pub struct QuotaPolicyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub limits: Option<String>,
-    /// The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`,
-    /// `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.
+    /// How many requests the policy has denied since the nodes started, rounded down, as text: `0`, `20+`, `5k+`. It
+    /// decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub denied: Option<String>,
-    /// A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of
-    /// ten. It never decreases, and is updated at most every 30 s.
+    /// A lower bound of the requests that the policy has denied, rounded down to 1, 2 or 5 times a power of ten. It
+    /// never decreases, and is updated at most every 30 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub denied_requests: Option<i64>,
-    /// Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it
-    /// and its counters.
+    /// When the cluster stopped admitting the policy and disabled it. A day later, the cluster deletes the policy and
+    /// its counters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "optional_time")]
     pub disabled_since: Option<Time>,

@@ -46,9 +46,7 @@ impl ConditionType {
             Self::QuorumHealthy => "The leader reaches a majority of the voters, and they have caught up.",
             Self::Upgradeable => "The operator would roll out a new `spec.version` immediately.",
             Self::Encrypted => "Nodes accept only encrypted connections from each other.",
-            Self::ClocksSynchronized => {
-                "The clocks of all reachable nodes show the cluster's date. It needs version 0.3."
-            }
+            Self::ClocksSynchronized => "The clocks of all reachable nodes show the cluster's date.",
             Self::BackedUp => "The last scheduled backup has succeeded. It exists only with `spec.backup`.",
             Self::Accepted => {
                 "The cluster exists, admits the namespace, and supports the object. The routes of a binding exist, and \

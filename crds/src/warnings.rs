@@ -10,16 +10,30 @@ pub const WARNINGS_MAX: usize = 8;
 /// Something in an accepted object that may not work as intended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, KubeSchema)]
 pub struct StatusWarning {
-    /// The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts,
-    /// removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+    /// The kind of warning, in one stable word.
+    ///
+    /// `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or
+    /// lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+    ///
     /// `CountsNothing`: no policy counts the binding's requests.
-    /// `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes
-    /// precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the
-    /// policy's `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+    ///
+    /// `DeniesEverything`: the binding reserves more than a limit ever admits.
+    ///
+    /// `PartlyHidden`: another override takes precedence for some requests, or for some time.
+    ///
+    /// `SlotsNeedReservations`: only reservations take slots of the policy's `Concurrency` limit.
+    ///
+    /// `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+    ///
     /// `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
+    ///
     /// `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+    ///
     /// `Unverified`: the operator cannot read something that could break a route of the binding.
-    /// `LikelyMistake`: anything else. Later versions may add reasons.
+    ///
+    /// `LikelyMistake`: anything else.
+    ///
+    /// Later versions may add reasons.
     #[schemars(length(min = 1, max = 64))]
     pub reason: String,
     /// What is affected, and what to do. The wording may change.

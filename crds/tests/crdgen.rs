@@ -128,6 +128,27 @@ fn kubectl_explain_describes_every_field_without_noise() {
     }
 }
 
+/// The reference shows no validation rules, so a bound that only a rule enforces must be in the description.
+#[test]
+fn descriptions_state_the_bounds_of_validation_rules() {
+    fn check(node: &Value) {
+        let text = node["description"].as_str().unwrap_or_default();
+        for rule in node["x-kubernetes-validations"].as_sequence().into_iter().flatten() {
+            let message = rule["message"].as_str().unwrap_or_default();
+            if let Some(("is out of bounds" | "is too long" | "is too small", bounds)) = message.split_once("; give ") {
+                assert!(text.contains(bounds), "{text:?} lacks {bounds:?}");
+            }
+        }
+        let object = node.get("items").unwrap_or(node);
+        for (_, field) in object["properties"].as_mapping().into_iter().flatten() {
+            check(field);
+        }
+    }
+    for plural in ["ratelimitclusters", "quotapolicies", "quotaoverrides", "quotabindings"] {
+        check(&definition(plural)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
+    }
+}
+
 #[test]
 fn printed_schemas_are_structural() {
     for (plural, nodes) in

@@ -22,24 +22,23 @@ paths:
       - {url: 'http://127.0.0.1:20101', description: Admin port}
       security: &read [{token: [read]}, {}]
       description: |
-        The list reflects everything that was acknowledged before the request, so it needs a leader. Its pages contain each
-        account that existed throughout exactly once.
+        The list reflects everything that was acknowledged before the request, so it needs a leader. An account that exists for
+        as long as you read the pages appears exactly once.
 
         With `endedAfter`, `endedBy` or both, it lists the ended periods with `endedAfter < end <= endedBy` instead. Such a
         list says whether it is [complete](../accounts.md#statements): JSON in `complete`, `pending` and `lost`, and both formats
-        in headers. For an invoice, send `complete=true` and check that nothing is lost. Below feature level 5, a list has none of
-        these.
+        in headers. For an invoice, send `complete=true` and check that nothing is lost.
 
         CSV is streamed, with a column `client.KEY` for each key, and then
         `name,unit,start,end,limit,granted,used,reserved,overage,final`. Names are [escaped](../http.md#csv), so use JSON if you
-        need them unchanged. If an export fails midway, or a complete one loses periods meanwhile, the node breaks off the
-        response, and HTTP clients report an error.
+        need them unchanged. The node aborts the response if the export fails, or if periods are lost during an export that
+        began as complete. HTTP clients then report an error.
 
         `key.KEY` selects every period whose client has that value, also [retired](../accounts.md#retired-accounts) ones with further keys.
 
-        If the query names all `countBy` keys, the client's own periods come first, and the open ones include a count that began before
-        the policy got `accounts`. Finding retired periods with further keys takes a visit of all accounts, about 4,000 for each page.
-        So a later page may be empty and still have `next`.
+        If the query names all `countBy` keys, that client's periods come first. Its open periods include usage from before the
+        policy had `accounts`. The node then scans all accounts for retired periods with additional keys, about 4,000 accounts
+        per page. A later page may therefore be empty and still have `next`.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       - name: endedAfter
@@ -52,7 +51,7 @@ paths:
         schema: {type: string, format: date-time}
       - name: complete
         in: query
-        description: With `true`, a list that is `pending` gets 409. Only with `endedAfter` or `endedBy`. Needs feature level 5.
+        description: With `true`, a list that is `pending` gets 409. Only with `endedAfter` or `endedBy`.
         schema: {type: boolean, default: false}
       - name: name
         in: query
@@ -64,7 +63,10 @@ paths:
         schema: {type: string}
       - name: top
         in: query
-        description: Only this many periods, those nearest to their limits first and retired ones last. A balance counts from its latest grant. One that pays for an overflow follows the other limits, unless it has overage. If the query names one client, retired periods with further keys are left out. Not with `after` or `limit`.
+        description: >-
+          Only this many periods, those nearest to their limits first and retired ones last. A balance counts from its latest
+          grant. A balance that pays for an overflow is listed after the other limits, unless it has overage. If the query names
+          one client, retired periods with further keys are left out. Not with `after` or `limit`.
         schema: {type: integer, minimum: 1, maximum: 1000}
       - &after
         name: after
@@ -134,7 +136,7 @@ paths:
         The query names all `countBy` keys, with the values as the list shows them: a network, not one of its addresses. The
         client's events stay, and the ids of its adjustments stay used.
 
-        From feature level 5 it also deletes every retired account that has all the given keys, whatever other keys it has. The
+        The call also deletes every retired account that has all the given keys, whatever other keys it has. The
         node that gets the request logs each deleted period with its figures.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
@@ -158,8 +160,8 @@ paths:
       servers: *both
       security: *read
       description: |
-        The list has every [adjustment](../accounts.md#adjustments) that is still kept, in no particular order. One of a deleted
-        client has no `client`, so no `key.KEY` selects it.
+        The list has every [adjustment](../accounts.md#adjustments) that is still kept, in no particular order. An adjustment of
+        a deleted client has no `client`, so no `key.KEY` selects it.
 
         `endedAfter` and `endedBy` select by the end of the adjusted period, even if that is still open. An adjustment without
         an `end`, such as that of a balance, is selected if `endedAfter <= time < endedBy`.
@@ -207,8 +209,8 @@ paths:
       servers: *admin
       security: *adjust
       description: |
-        An [adjustment](../accounts.md#adjustments) creates the account if necessary. From feature level 5 it creates none whose
-        name has an invisible character or a space at one end, because that is almost always a mistake in copying.
+        An [adjustment](../accounts.md#adjustments) creates the account if necessary. It creates no account whose name has an
+        invisible character or a space at one end, because that is almost always a mistake in copying.
 
         ```sh
         curl 127.0.0.1:20101/v1/accounts/default/teams:adjust -d '{"id":"pay-81","client":{"team":"search"},"name":"credit","grant":5000}'
@@ -221,7 +223,7 @@ paths:
             example: {id: pay-81, client: {team: search}, name: credit, grant: 5000}
       responses:
         '200':
-          description: Every node decides by the change. The body is the period that contains `time`, or else the open one.
+          description: Every node applies the change. The body is the period that contains `time`, or else the open one.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Adjusted'}
@@ -250,8 +252,8 @@ paths:
       security: *read
       description: |
         An [event](../accounts.md#events) says that an account has reached a threshold. Events of domains that the token does not
-        list are left out, and so are those that `policy` or `key.KEY` does not select. The cursor passes them all the same, so
-        keep one cursor for each filter. Give the values as events show them: a network, not one of its addresses.
+        list are left out, and so are those that `policy` or `key.KEY` does not select. The cursor also moves past the omitted
+        events, so keep one cursor for each filter. Give the values as events show them: a network, not one of its addresses.
       parameters:
       - name: policy
         in: query

@@ -86,8 +86,8 @@ paths:
       servers: *admin
       security: *policy
       description: |
-        **For a day, its requests pass uncounted. After that they are refused**, so remove it from the gateway in that time. The
-        same holds for a route that leaves its binding.
+        **For a day, requests for the deleted binding pass uncounted. After that they are refused**, so remove the binding from
+        the gateway in that time. The same holds for a route that leaves its binding.
       responses:
         '200':
           description: The binding was deleted, or did not exist.

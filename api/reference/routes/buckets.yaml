@@ -45,7 +45,7 @@ paths:
               schema: {$ref: '#/components/schemas/Error'}
         '503':
           description: >-
-            The name may have been registered, as when no response arrives. A retry then reports that it exists; look up its id with
+            The name may have been registered. If a retry reports that the name exists, look up its id with
             [`GET /v1/buckets`](#get-v1buckets).
           content: *error
         '507':

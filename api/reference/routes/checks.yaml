@@ -37,15 +37,16 @@ paths:
         ### Waiting
 
         With `"wait":"30s"`, a single check waits for quota instead of being denied. It shares the
-        [queue and the rules of reservations](reservations.md#waiting-for-quota), but never waits for slots. The order holds within
-        a node. A node that stops answers its waiting requests with 503 `not_ready`, even if they fail open: send them to another node.
+        [queue and the rules of reservations](reservations.md#waiting-for-quota), but never waits for slots. Each node serves
+        its waiting checks in order. A node that stops answers its waiting requests with 503 `not_ready`, even if they fail
+        open: send them to another node.
 
         A retry with the same `id` may have another `wait`. `0s` is the same as no `wait`.
 
         ### Refunds
 
-        Negative `hits` return used hits, but not those of an open [reservation](reservations.md). A reservation from the
-        previous window can also reduce a refund by its hits, if it was made in the last 3 % of that window. Nodes that have just
+        Negative `hits` return used hits, but not those of an open [reservation](reservations.md). The hits of a reservation
+        made in the last 3 % of the previous window may be withheld from a refund too. Nodes that have just
         denied the client see a refund within 80 ms.
 
         ### Batch requests
@@ -160,7 +161,7 @@ paths:
           description: >-
             [No decision in time](../http.md#timeouts-and-unavailability), and the request may have been charged. Or the
             [memory for idempotency keys](../size-limits.md#stored-state) is full (`memory_full`). With `wait`, also if the node
-            is stopping (`not_ready`), or a member runs a release before 0.6 (`older_members`).
+            is stopping (`not_ready`), or a member needs an upgrade (`older_members`).
           content: *error
 
   /v1/report:
@@ -181,7 +182,9 @@ paths:
             example: {descriptors: [[{key: client_id, value: a}]], costs: {tokens: 1730}, id: call-81}
       responses:
         '200':
-          description: Every matching limit was charged in full, now or by an earlier copy. If none took it, `recorded` is `false`.
+          description: >-
+            Every matching limit was charged in full, now or by an earlier copy. If no limit counted the report, `recorded` is
+            `false`.
           headers: *admitted-headers
           content:
             application/json:
@@ -192,8 +195,9 @@ paths:
           content: *error
         '422':
           description: >-
-            The report has an `id` and a `time`, and ids as old as that are [forgotten](../accounts.md#late-usage)
-            (`report_too_old`). Or the plans of its `time` are (`plan_forgotten`). Nothing was charged. Do not send it again.
+            The report's `time` is too long ago. The cluster has [forgotten](../accounts.md#late-usage) the ids
+            (`report_too_old`, only for a report with an `id`) or the plans (`plan_forgotten`) of that time. Nothing was
+            charged. Do not send it again.
           content: *error
         '503':
           description: The report was not recorded, or that is unknown, even if the policies fail open. Retry with the same `id`.

@@ -122,7 +122,7 @@ paths:
         in: query
         description: |
           Another node will take the member's place. If only two members remain, both keep voting until a third has joined.
-          To stay at two members, repeat the call without it. It has no effect below feature level 6.
+          To stay at two members, repeat the call without it.
         schema: {type: boolean, default: false}
       responses:
         '200':

@@ -110,5 +110,5 @@ components:
       description: The read timed out, for example because the cluster has no leader.
       content: *error
     OutcomeUnknown:
-      description: The request may have taken effect, unless its [`code`](../errors.md) rules that out. Send it again.
+      description: The request may have taken effect, unless its [`code`](../errors.md#codes) rules that out. Send it again.
       content: *error

@@ -210,8 +210,9 @@ paths:
         owner's locks or [reservations](reservations.md) has less than 5 s or less than `ttl / 2` left. To renew many owners from
         one process, send the requests concurrently.
 
-        After a restore, this call extends a [restored lock or slot](../../guides/after-restore.md#holders-of-locks-and-slots) only once
-        its own token or id has renewed it. Until then it counts in `renewed`, and its end limits `expiresInSeconds`.
+        After a restore, this call extends a [restored lock or slot](../../guides/after-restore.md#holders-of-locks-and-slots)
+        only after you have renewed it once individually, with its token or id. Until then it still counts in `renewed`, and its
+        expiry caps `expiresInSeconds`.
       requestBody:
         required: true
         content:

@@ -139,9 +139,9 @@ paths:
 
         The same holds for QuotaBindings, in `policies` or in a list `bindings`. A route can move between two bindings of one set.
 
-        No request is decided while a set is applied, and that time grows with the number of changed overrides. The exception is a
-        set that changes no policy or binding and more than 1000 overrides, each for its own values of one key. Their order cannot
-        matter, so they are written in small pieces. For other large imports, use
+        Decisions pause while a set is applied, and the pause grows with the number of changed overrides. There is one
+        exception: a set that changes only overrides, more than 1000 of them, which all match different values of one key. Their
+        order cannot matter, so the cluster writes them in small chunks. For other large imports, use
         [`POST /v1/overrides:batch`](overrides.md#post-v1overridesbatch).
       requestBody:
         required: true

@@ -98,7 +98,7 @@ paths:
         {"remaining_quota":8,"result":true}
         ```
 
-        A limit with a `unit` is ignored until nothing of it is left, because an increment has no costs.
+        The result ignores a limit with a `unit` unless that limit is used up, because an increment has no costs.
 
         * A `linearizable` read reflects every decision that was acknowledged before the request. The leader answers it after
           confirming that it is still the leader.
@@ -177,8 +177,7 @@ components:
       name: domain
       in: query
       description: >-
-        Any domain other than `default` needs a policy that counts by `client_id` alone. Ignored below
-        [feature level](../../internals/formats.md#feature-levels) 4.
+        Any domain other than `default` needs a policy that counts by `client_id` alone.
       schema: {type: string, minLength: 1, maxLength: 128, default: default}
   responses:
     RateInvalid:

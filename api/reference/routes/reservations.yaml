@@ -32,8 +32,8 @@ paths:
         request is denied immediately if the quota that it needs would not be available within `wait`, even with an empty queue.
         Requests without `wait` do not queue. A node that stops answers its waiting requests with 503 `not_ready`.
 
-        If only open reservations keep a request from fitting, `Retry-After` is at most 5 seconds, and `wait` waits for their
-        settlement.
+        A request may lack quota only because open reservations hold it. `Retry-After` is then at most 5 seconds, and a request
+        with `wait` waits for those reservations to be settled.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
@@ -119,11 +119,11 @@ paths:
         ```
 
         * Unused hits are refunded if they still count: the window has not ended, or the token bucket has not refilled them yet.
-          [Policy changes](../policies.md#how-changes-affect-counters) rarely cost a refund.
+          [Policy changes](../policies.md#how-changes-affect-counters) can prevent a refund in rare cases.
         * Additional hits are charged now, even beyond the limit. `overdrawn` counts those beyond the limit that applied when the
           reservation was made. The debt of a [token bucket](../policies.md#tokenbucket) is capped at its burst.
-        * In an [account](../accounts.md#periods), both change the period in which the reservation was made, even if it has ended.
-          `overdrawn` then counts what is beyond that period's `limit + granted`.
+        * In an [account](../accounts.md#periods), refunds and additional hits change the period in which the reservation was
+          made, even if it has ended. `overdrawn` then counts what is beyond that period's `limit + granted`.
         * A limit that was deleted or renamed, or whose algorithm changed, counts from zero and is not charged.
 
         Settling is idempotent: a retry gets the same response. An expired reservation can still be settled for one minute.

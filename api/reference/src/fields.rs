@@ -79,7 +79,8 @@ impl<'a> Fields<'a> {
 
     fn own_rows(&mut self, path: &str, schema: &'a Value, direction: Direction) -> Vec<String> {
         let prefix = if path.is_empty() { String::new() } else { format!("{path}.") };
-        let (mut fields, mut rows): (Vec<_>, _) = (entries(&schema["properties"]).collect(), vec![]);
+        let mut fields: Vec<_> = entries(&schema["properties"]).collect();
+        let mut rows = vec![];
         if let Some((name, included)) = self.included_in(schema) {
             fields.retain(|(field, _)| included.get(field).is_none());
             rows.push(row(&format!("`{prefix}…`"), "", &format!("All fields of {}.", self.name(name))));

@@ -1,6 +1,6 @@
 //! Renders the pages of routes and errors.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -8,11 +8,26 @@ use crate::fields::{Direction, Fields, alternatives, cell, row, table, values, v
 use crate::json::{entries, items, resolve, schema_name, text};
 use crate::routes::{Group, Operation};
 
+/// The responses in `common.yaml` that only the page of errors describes, with their labels there.
+const COMMON_ERRORS: [(&str, &str); 4] = [
+    ("Invalid", "400"),
+    ("InvalidPath", "400"),
+    ("ReadTimedOut", "503 for a read"),
+    ("OutcomeUnknown", "503 for a write"),
+];
+
+/// The parameters in `common.yaml` that the heading of a route explains.
+const OBVIOUS_PARAMETERS: [&str; 2] = ["Namespace", "Name"];
+
+/// For each row of a parameter that a page has so far, the anchor of its section.
+type ParameterRows = BTreeMap<String, String>;
+
 /// The name and the text of each group's page.
 pub fn of_groups<'a>(groups: &'a [Group], document: &Value) -> Vec<(&'a str, String)> {
     let mut fields = Fields::of_routes(document);
     let page = |group: &'a Group| {
-        let (name, tag) = (group.name.as_str(), &group.fragment["tag"]);
+        let name = group.name.as_str();
+        let tag = &group.fragment["tag"];
         let listed = |it: &Operation| {
             let summary = cell(text(&document["paths"][&it.path][&it.method]["summary"]));
             format!("| [`{}`](#{}) | {summary} |", title(it), anchor(it))
@@ -28,9 +43,10 @@ pub fn of_groups<'a>(groups: &'a [Group], document: &Value) -> Vec<(&'a str, Str
             "[HTTP API](../http.md) has the conventions, and the errors that any route can return.".to_owned(),
             sections.to_owned(),
         ];
+        let mut shown = ParameterRows::new();
         for operation in &group.operations {
             fields.section = format!("{name}.md#{}", anchor(operation));
-            blocks.extend(section(document, operation, &mut fields));
+            blocks.extend(section(document, operation, &mut fields, &mut shown));
         }
         (name, join(&blocks).replace(&format!("]({name}.md#"), "](#"))
     };
@@ -40,12 +56,17 @@ pub fn of_groups<'a>(groups: &'a [Group], document: &Value) -> Vec<(&'a str, Str
 pub fn of_errors(document: &Value) -> String {
     let schemas = &document["components"]["schemas"];
     let codes = values(&schemas["ErrorCode"]).map(|(code, meaning)| format!("| {code} | {} |", cell(meaning)));
+    let common = COMMON_ERRORS.map(|(name, label)| {
+        format!("| {label} | {} |", cell(text(&document["components"]["responses"][name]["description"])))
+    });
     join(&[
         "# Errors".to_owned(),
         "<!-- `make generate` writes this page from api/src/error_body.rs and api/src/error_code.rs. -->".to_owned(),
-        "An error of the [HTTP API](http.md#errors) has this body. [Messages](messages.md) explains the texts."
-            .to_owned(),
+        "An error of the [HTTP API](http.md#errors) has this body.".to_owned(),
         Fields::new(document).table(&schemas["Error"], Direction::Response).unwrap_or_default(),
+        "## Common errors".to_owned(),
+        "Many routes share these responses.".to_owned(),
+        table("| status | meaning |", &common),
         "## Codes".to_owned(),
         text(&schemas["ErrorCode"]["description"]).to_owned(),
         table("| code | meaning |", &codes.collect::<Vec<_>>()),
@@ -72,7 +93,12 @@ fn anchor(Operation { method, path }: &Operation) -> String {
 }
 
 /// The blocks that describe an operation.
-fn section<'a>(document: &'a Value, route: &Operation, fields: &mut Fields<'a>) -> Vec<String> {
+fn section<'a>(
+    document: &'a Value,
+    route: &Operation,
+    fields: &mut Fields<'a>,
+    shown: &mut ParameterRows,
+) -> Vec<String> {
     let item = &document["paths"][&route.path];
     let operation = &item[&route.method];
     // Subsections follow the tables, which would otherwise seem to belong to the last of them.
@@ -83,12 +109,7 @@ fn section<'a>(document: &'a Value, route: &Operation, fields: &mut Fields<'a>) 
         access(document, operation),
         description.to_owned(),
     ];
-    let parameters = items(&item["parameters"]).iter().chain(items(&operation["parameters"]));
-    // The heading already shows the parameters of the path.
-    let is_worth_a_row = |it: &&Value| it["in"] != "path" || it["description"].is_string();
-    let parameters = parameters.map(|it| resolve(document, it)).filter(is_worth_a_row);
-    let parameters: Vec<_> = parameters.map(|it| parameter(it, fields)).collect();
-    blocks.extend((!parameters.is_empty()).then(|| table("| parameter | type | meaning |", &parameters)));
+    blocks.extend(parameters(document, route, fields, shown));
     let request = resolve(document, &operation["requestBody"]);
     for (index, schema) in bodies(request).into_iter().enumerate() {
         blocks.extend(body(if index == 0 { "Request" } else { "Or" }, schema, Direction::Request, fields));
@@ -108,6 +129,34 @@ fn access(document: &Value, operation: &Value) -> String {
     let roles: BTreeSet<_> = roles.map(|role| format!("`{}`", text(role))).collect();
     let roles = if roles.is_empty() { "none".to_owned() } else { alternatives(roles.into_iter().collect()) };
     format!("**Port:** {}. **Role:** {roles}.", alternatives(ports.collect()))
+}
+
+/// The name of the component to which a parameter or response refers. Empty if it is not a reference.
+fn component(reference: &Value) -> &str {
+    text(&reference["$ref"]).rsplit('/').next().unwrap_or_default()
+}
+
+/// The table of an operation's parameters. Those that the page has already described are links.
+fn parameters(document: &Value, route: &Operation, fields: &Fields<'_>, shown: &mut ParameterRows) -> Vec<String> {
+    let item = &document["paths"][&route.path];
+    let mut rows = vec![];
+    let mut links = vec![];
+    for reference in items(&item["parameters"]).iter().chain(items(&item[&route.method]["parameters"])) {
+        if OBVIOUS_PARAMETERS.contains(&component(reference)) {
+            continue;
+        }
+        let definition = resolve(document, reference);
+        let rendered = parameter(definition, fields);
+        if let Some(target) = shown.get(&rendered) {
+            links.push(format!("[`{}`](#{target})", text(&definition["name"])));
+        } else {
+            shown.insert(rendered.clone(), anchor(route));
+            rows.push(rendered);
+        }
+    }
+    let label = if rows.is_empty() { "Parameters" } else { "More parameters" };
+    let described = (!rows.is_empty()).then(|| table("| parameter | type | meaning |", &rows));
+    described.into_iter().chain((!links.is_empty()).then(|| format!("**{label}:** {}", links.join(", ")))).collect()
 }
 
 fn parameter(parameter: &Value, fields: &Fields<'_>) -> String {
@@ -134,15 +183,30 @@ fn body<'a>(label: &str, schema: &'a Value, direction: Direction, fields: &mut F
     [format!("**{label}:** {name}")].into_iter().chain(fields.table(schema, direction)).collect()
 }
 
+/// The common errors of an operation share the last row.
+fn status_table(document: &Value, operation: &Value) -> String {
+    let mut rows = vec![];
+    let mut common = vec![];
+    for (status, response) in entries(&operation["responses"]) {
+        // A description next to a reference replaces that of its target.
+        let own = response.get("description");
+        if own.is_none() && COMMON_ERRORS.iter().any(|(name, _)| *name == component(response)) {
+            common.push(status.as_str());
+        } else {
+            let target = resolve(document, response);
+            rows.push(format!("| {status} | {} |", cell(text(own.unwrap_or(&target["description"])))));
+        }
+    }
+    if !common.is_empty() {
+        rows.push(format!("| {} | [Common errors](../errors.md#common-errors). |", common.join(", ")));
+    }
+    table("| status | meaning |", &rows)
+}
+
 fn responses<'a>(document: &'a Value, operation: &'a Value, fields: &mut Fields<'a>) -> Vec<String> {
     let responses: Vec<_> =
         entries(&operation["responses"]).map(|(status, it)| (status, resolve(document, it))).collect();
-    // A description next to a reference replaces that of its target.
-    let meaning = |status: &str, response: &'a Value| {
-        cell(text(operation["responses"][status].get("description").unwrap_or(&response["description"])))
-    };
-    let statuses = responses.iter().map(|(status, response)| format!("| {status} | {} |", meaning(status, response)));
-    let mut blocks = vec![table("| status | meaning |", &statuses.collect::<Vec<_>>())];
+    let mut blocks = vec![status_table(document, operation)];
     let headers = responses.iter().flat_map(|(_, response)| entries(&response["headers"]));
     let headers: Vec<_> = headers.map(|(name, _)| format!("`{name}`")).collect::<BTreeSet<_>>().into_iter().collect();
     if !headers.is_empty() {

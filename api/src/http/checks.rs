@@ -42,8 +42,8 @@ pub struct CheckBody {
     #[serde(default = "one_hit")]
     #[schemars(range(min = -HITS_MAX, max = HITS_MAX))]
     pub hits: i64,
-    /// What limits with a `unit` take instead of the hits, such as `{"tokens":4000}`. See
-    /// [Costs](../accounts.md#costs). Not with `partial` or negative hits.
+    /// The request's costs by unit, such as `{"tokens":4000}`. A limit with a `unit` counts the cost instead of the
+    /// hits. See [Costs](../accounts.md#costs). Not with `partial` or negative hits.
     #[serde(default, skip_serializing_if = "CostsBody::is_empty")]
     pub costs: CostsBody,
     /// A limit for this request. `{"hits":100,"window":"1m"}` sets every matching limit with a window of `1m` to 100
@@ -61,8 +61,8 @@ pub struct CheckBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub id: Option<String>,
-    /// How long to wait for quota instead of being denied, at most `1m`. A check never waits for slots, and one that waits
-    /// starts no block. Not in a batch or in combined checks. Needs feature level 6.
+    /// How long to wait for quota instead of being denied, at most `1m`. A check never waits for slots. A waiting check
+    /// does not trigger `blockFor`. Not in a batch or in combined checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<Duration>,
 }
@@ -109,8 +109,8 @@ pub struct ReportBody {
     /// if it charges an account, and otherwise within 60 seconds. A report can reuse the `id` of the check before it.
     #[schemars(length(min = 1, max = 64))]
     id: Option<String>,
-    /// When it was spent, in RFC 3339. Accounts charge [the period that contains it](../accounts.md#late-usage). Defaults to
-    /// now, and so counts a future time. Needs feature level 5.
+    /// When it was spent, in RFC 3339. Accounts charge [the period that contains it](../accounts.md#late-usage).
+    /// Defaults to now. A future time counts as now.
     #[schemars(extend("format" = "date-time"))]
     pub time: Option<String>,
 }
@@ -202,12 +202,13 @@ pub struct CheckAnswer {
     /// Only in a denial: the limit with the longest wait until a retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied_by: Option<LimitRef>,
-    /// Only in a denial after which a retry can succeed: `Retry-After` in milliseconds, rounded up. Nodes before 0.6 do not
-    /// send it.
+    /// Only in a denial after which a retry can succeed: `Retry-After` in milliseconds, rounded up.
+    // Nodes before 0.6 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
-    /// Present only if no policy matches, so that nothing limits the request. Check the spelling of its domain and keys.
-    /// Nodes before 0.6 do not send it.
+    /// Present only if no policy matches, so that nothing limits the request. Check the spelling of its domain and
+    /// keys.
+    // Nodes before 0.6 do not send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("const" = true))]
     pub unmatched: bool,
@@ -230,12 +231,14 @@ pub struct CheckAnswer {
 pub struct ReportAnswer {
     #[serde(flatten)]
     pub decision: CheckAnswer,
-    /// Whether a limit has counted the report, now or when it was first sent. Nodes before 0.5 do not send it.
+    /// Whether a limit has counted the report, now or when it was first sent.
+    // Nodes before 0.5 do not send it.
     pub recorded: bool,
-    /// Whether its `id` had already counted, so that nothing was charged. Nodes before 0.5 do not send it.
+    /// Whether its `id` had already counted, so that nothing was charged.
+    // Nodes before 0.5 do not send it.
     pub repeated: bool,
-    /// Present only if the period of its `time` was final, so that an account has charged its open period instead. A
-    /// repeat does not say so.
+    /// Present only if the report was charged to the open period, because the period of its `time` was final. The
+    /// response to a retry omits it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("const" = true))]
     pub late: bool,
@@ -245,8 +248,9 @@ pub struct ReportAnswer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "UnrecordedReason")]
     pub reason: Option<UnrecordedReason>,
-    /// Only if a policy with accounts has exempted the report although it lacks keys that the policy's overrides test: up
-    /// to 16 of those keys. With them, the report might have been billed. Send them, if need be with empty values.
+    /// Up to 16 keys that the overrides of a policy with accounts match on, but that the report lacks. Present only if
+    /// that policy exempted the report. With these keys, the report might have been billed, so always send them, even
+    /// with empty values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_keys: Vec<String>,
 }

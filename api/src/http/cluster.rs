@@ -54,7 +54,7 @@ pub struct ClusterAnswer {
     #[serde(default)]
     pub keys: KeysAnswer,
     /// The cluster's wall-clock time, used for calendar limits and `expiresAt`. It follows the clocks of a majority of
-    /// the voters. Absent until a new leader has read those clocks, and while any member runs a release before 0.3.
+    /// the voters. Absent until a new leader has read those clocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub date: Option<String>,
@@ -74,11 +74,11 @@ pub struct ClusterAnswer {
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "LoadedKeys")]
 pub struct KeysAnswer {
-    /// Of `PEER_TLS_DIR`, or `null` if it is not set.
+    /// The hash of `PEER_TLS_DIR`, or `null` if it is not set.
     pub peers: Option<String>,
-    /// Of `ADMIN_TLS_DIR`, or `null` if it is not set.
+    /// The hash of `ADMIN_TLS_DIR`, or `null` if it is not set.
     pub admin: Option<String>,
-    /// Of `GOSSIP_KEYS_FILE`, or `null` if it is not set.
+    /// The hash of `GOSSIP_KEYS_FILE`, or `null` if it is not set.
     pub gossip: Option<String>,
 }
 
@@ -260,7 +260,7 @@ pub struct BackupHeader {
     /// The cluster's date at the last entry, or the start of 1970 if it had none.
     #[schemars(extend("format" = "date-time"))]
     pub as_of: String,
-    /// Whether no leader has confirmed that the state has everything that was acknowledged.
+    /// `true` if the backup may lack acknowledged changes, because no leader has confirmed it.
     pub stale: bool,
     /// The release that wrote the backup.
     pub version: String,

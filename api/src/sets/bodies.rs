@@ -34,11 +34,11 @@ pub struct SetBody<'a> {
     #[serde(borrow, default, deserialize_with = "given_policy_list")]
     #[schemars(schema_with = "objects")]
     pub(super) policies: Option<Vec<&'a RawValue>>,
-    /// The overrides. If neither this list nor `policies` has any, the owner's overrides stay, unless this is `[]`.
+    /// The overrides. A set without any leaves the owner's overrides unchanged. To delete them all, send `[]`.
     #[serde(borrow, default, deserialize_with = "override_list")]
     #[schemars(with = "Option<Vec<OverrideDocument>>")]
     pub(super) overrides: Option<Vec<&'a RawValue>>,
-    /// The bindings. If neither this list nor `policies` has any, the owner's bindings stay, unless this is `[]`.
+    /// The bindings. A set without any leaves the owner's bindings unchanged. To delete them all, send `[]`.
     #[serde(borrow, default, deserialize_with = "binding_list")]
     #[schemars(with = "Option<Vec<BindingDocument>>")]
     pub(super) bindings: Option<Vec<&'a RawValue>>,

@@ -11,7 +11,7 @@ use crate::duration::Duration;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object such as {} or {thresholds: [80, 100]}")]
 pub struct AccountsSpec {
-    /// The percentages of a limit, from 1 to 1000, at which a client's use causes an event.
+    /// The percentages of a limit, from 1 to 1000, at which a client's usage causes an event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = AccountOptions::THRESHOLDS_MAX), inner(range(min = 1, max = AccountOptions::THRESHOLD_MAX)))]
     #[schemars(extend("x-kubernetes-list-type" = "set"))]
@@ -20,8 +20,9 @@ pub struct AccountsSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = AccountOptions::KEEP_PERIODS_MAX))]
     pub keep_periods: Option<i64>,
-    /// For how long an ended period still takes reports and adjustments with a `time` in it, and is not final. At most
-    /// 7d, and at most one period of each calendar limit. With it, an account keeps one more period. Defaults to 0s.
+    /// How long an ended period still accepts late reports and adjustments before it becomes final. Give at most 168h
+    /// (7 days), and no more than the shortest period of the policy. With a grace time, an account keeps one more
+    /// period. Defaults to 0s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": Duration::rule("self", "0s", "168h"), "message": "is too long; give at most 168h (7 days)"},

@@ -85,8 +85,9 @@ pub struct CostSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub name: Option<String>,
-    /// For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that
-    /// begins the name in the response applies. One row must have no `model`.
+    /// For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. A row applies if its
+    /// `model` is the longest prefix of the model name in the response. One row must have no `model`. A weight is 0, or
+    /// at least 0.000001.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = Weights::ROWS_MAX))]
     pub weights: Option<Vec<WeightsSpec>>,
@@ -117,7 +118,7 @@ pub enum CostFrom {
 )]
 #[schemars(rename = "ModelWeights")]
 pub struct WeightsSpec {
-    /// The start of the names of these models, as their responses have them. Without it, the row is for all other models.
+    /// A prefix of the model name in the response, of at most 128 bytes. Without it, the row is for all other models.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = MODEL_BYTES_MAX))]
     #[schemars(extend("x-kubernetes-validations" = [

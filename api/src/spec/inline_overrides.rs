@@ -20,7 +20,7 @@ pub struct OverrideSpec {
     #[schemars(length(min = 1, max = 16))]
     #[schemars(extend("x-kubernetes-validations" = [distinct_matches(), no_templates()]))]
     pub matches: Vec<Match>,
-    /// The limits that differ. Required unless `exempt` is set.
+    /// The limits that differ from the policy. Give either `limits` or `exempt: true`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16))]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
@@ -28,8 +28,8 @@ pub struct OverrideSpec {
     /// `true` exempts these requests from the policy: it neither counts nor denies them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
-    /// Of the overrides that match a request, those with the highest priority come first, however specific the others
-    /// are. Defaults to 0, and may be negative. Needs feature level 4.
+    /// If several overrides match a request, the highest priority wins, even over a more specific override. Defaults to
+    /// 0, and may be negative.
     #[serde(default, skip_serializing_if = "super::is_default")]
     #[schemars(range(min = i32::MIN, max = i32::MAX))]
     pub priority: i32,
@@ -54,15 +54,16 @@ pub struct OverrideLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "optional_hits")]
     pub limit: Option<i64>,
-    /// The window's length.
+    /// The window's length, from 1ms to 8784h (366 days). Not for `CalendarWindow`, `Concurrency` or `Balance`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [window_bounds()]))]
     pub window: Option<Duration>,
-    /// The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+    /// The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it. To deny everything,
+    /// set `limit` to 0, not `burst`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "optional_hits")]
     pub burst: Option<i64>,
-    /// The IANA time zone of a `CalendarWindow`.
+    /// The case-sensitive IANA time zone of a `CalendarWindow`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time_zone")]
     pub time_zone: Option<String>,
@@ -70,10 +71,10 @@ pub struct OverrideLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 31))]
     pub starts_on: Option<i64>,
-    /// Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+    /// Whether a `CalendarWindow` or `Balance` only counts, and denies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub soft: Option<bool>,
-    /// Always refused: only the policy's own limit has it.
+    /// Not allowed in an override. Set it in the policy's limit.
     // In the schema, so that the API server gives the reason instead of dropping an unknown field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [{"rule": "false", "message": BLOCK_IN_OVERRIDE}]))]

@@ -120,8 +120,8 @@ pub struct LimitSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [window_bounds()]))]
     pub window: Option<Duration>,
-    /// The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being
-    /// renewed. If a client vanishes, its slots are free again after that.
+    /// Required for `Concurrency`: how long a reservation can hold slots without a renewal, from 1s to 24h. If a client
+    /// vanishes, its slots are free again after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
         {
@@ -138,7 +138,7 @@ pub struct LimitSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "period")]
     pub period: Option<Period>,
-    /// The IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
+    /// The case-sensitive IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time_zone")]
     pub time_zone: Option<String>,
@@ -148,20 +148,24 @@ pub struct LimitSpec {
     #[schemars(range(min = 1, max = 31))]
     pub starts_on: Option<i64>,
     /// The limit counts a request's cost in this unit, such as `tokens`, instead of its hits. Letters, digits, `.`, `_`
-    /// and `-`. Not for `Concurrency`. Needs feature level 4.
+    /// and `-`. Not for `Concurrency`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = Costs::UNIT_BYTES_MAX), regex(pattern = r"^[-._A-Za-z0-9]+$"))]
     pub unit: Option<String>,
-    /// `true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing. Needs feature level 4.
+    /// `true` makes a `CalendarWindow` or `Balance` count beyond its limit, and deny nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub soft: bool,
-    /// The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken
-    /// once: from what is left of the period, and the rest from the balance.
+    /// The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then
+    /// taken once: from what is left of the period, and the rest from the balance. Two limits cannot share a balance. A
+    /// limit with `overflowTo` cannot be `soft`; make its balance soft instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub overflow_to: Option<String>,
-    /// A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`,
-    /// `SlidingWindow` and `TokenBucket`. Needs feature level 6.
+    /// A client that this limit denies stays blocked for this long: at least `window`, and at most 8784h (366 days).
+    /// Only for `FixedWindow`, `SlidingWindow` and `TokenBucket`.
+    ///
+    /// It cannot be combined with `unit`, `accounts`, `overdraft: Allow`, `consistency: Leased` (a lease would admit a
+    /// blocked client) or `countBy: []` (one client would block everybody).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": Duration::rule("self", "0s", "8784h"), "message": "is too long; give at most 8784h (366 days)"},

@@ -63,12 +63,16 @@ pub struct Match {
     #[schemars(inner(length(max = 49), regex(pattern = r"^[0-9a-fA-F:.]+(/[0-9]{1,3})?$")))]
     pub cidr: Option<Vec<String>>,
     /// The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a
-    /// final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides. Needs
-    /// feature level 6.
+    /// final `**` for zero or more. The query and ASCII case are ignored. A template starts with `/` and has at most
+    /// 256 bytes. It must not contain `?`, `#`, `%` or a segment such as `:id`.
+    ///
+    /// Its key cannot be in `countBy`, because each spelling of a path would get its own counter. A template is not
+    /// allowed with `not` or in an override, because some spellings of other paths would escape the limit. It cannot be
+    /// combined with `accounts` either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub template: Option<String>,
-    /// `true` matches every value.
+    /// `true` matches every value. `false` is not allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": "self", "message": "can only be true; leave the entry out to match without this key"},

@@ -202,25 +202,26 @@ pub(crate) const NO_ACCOUNTS: &str = "is required for a Balance; write accounts:
     no_template_with(TemplateError::Wildcard),
 ]))]
 pub struct QuotaPolicySpec {
-    /// The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored
-    /// in files.
+    /// The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Required
+    /// on Kubernetes, and ignored in files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<ClusterRef>,
-    /// The domain whose requests the policy counts.
+    /// The domain whose requests the policy counts. At most 128 bytes.
     #[serde(default = "default_domain")]
     #[schemars(length(min = 1, max = 128))]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": "bytes(self).size() <= 128", "message": "has more than 128 bytes; give at most 128"},
     ]))]
     pub domain: String,
-    /// Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the
-    /// domain that has the `countBy` keys.
+    /// Conditions that one descriptor must all meet. Duplicates are refused. Without conditions, the policy applies to
+    /// every descriptor of the domain that has the `countBy` keys.
     #[serde(default, rename = "match", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[schemars(extend("x-kubernetes-validations" = [distinct_matches(), valid_networks()]))]
     pub matches: Vec<Match>,
-    /// The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match.
-    /// An empty list makes one counter for all requests, and needs feature level 6.
+    /// The keys that identify a client: each combination of their values has its own counter. A descriptor that lacks
+    /// one of the keys does not match. An empty list makes one counter for all requests. Keys must be distinct, and
+    /// have at most 256 bytes.
     #[serde(default = "default_count_by")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 256)))]
     // Server-side apply would merge a set with its default, and turn `[]` into `[client_id]`.
@@ -255,8 +256,8 @@ pub struct QuotaPolicySpec {
     #[serde(default)]
     #[schemars(schema_with = "on_unavailable")]
     pub on_unavailable: OnUnavailable,
-    /// What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and
-    /// charges everything: for costs that are known only afterwards.
+    /// What happens to a request that needs more quota than is left. `Allow` admits it if any quota is left, and
+    /// charges it in full. Use that for costs that are known only afterwards.
     // Older nodes do not know it, so its default is left out, as in `onExpiry`.
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(schema_with = "overdraft")]
@@ -265,21 +266,23 @@ pub struct QuotaPolicySpec {
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(schema_with = "on_expiry")]
     pub on_expiry: OnExpiry,
-    /// Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a
-    /// second: much faster, and still never more than the limit.
+    /// `Leased` lets each node admit requests by itself, from quota that it leases for up to a second. That is much
+    /// faster than `Exact`, and still never exceeds the limit. A lost lease counts as used, so `Leased` cannot be
+    /// combined with `unit`, `soft` or `accounts`.
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(schema_with = "consistency")]
     pub consistency: Consistency,
-    /// For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same
-    /// name that is created in that time continues from there. With 0s, deleting the policy resets all its clients.
-    /// Defaults to 35d with `accounts`, and otherwise to 0s. Needs version 0.4 on all members.
+    /// How long the cluster keeps the clients' usage after the policy is deleted: at most 8784h (366 days). If you
+    /// create the policy again in that time, it continues with that usage. With 0s, deleting the policy resets all its
+    /// clients. Defaults to 35d with `accounts`, and otherwise to 0s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": Duration::rule("self", "0s", "8784h"), "message": "is out of bounds; give at most 8784h (366 days)"},
     ]))]
     pub keep_use_for: Option<Duration>,
-    /// Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period.
-    /// Accounts can be listed and adjusted. Needs feature level 4.
+    /// Keeps an account for each client: its name, and its usage of each `CalendarWindow` and `Balance` limit by
+    /// period. The policy needs at least one such limit, and a key in `countBy`. Required for a `Balance`;
+    /// `accounts: {}` is enough.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accounts: Option<AccountsSpec>,
 }

@@ -62,8 +62,8 @@ impl BindingDocument {
     },
 ]))]
 pub struct QuotaBindingSpec {
-    /// The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored
-    /// in files.
+    /// The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace.
+    /// Required on Kubernetes, and ignored in files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<ClusterRef>,
     /// The routes whose requests are counted: whole `HTTPRoute`s of this namespace. A route can have only one binding.
@@ -72,7 +72,7 @@ pub struct QuotaBindingSpec {
     #[schemars(length(max = Binding::ROUTES_MAX))]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub target_refs: Vec<TargetRef>,
-    /// The domain whose policies count the requests.
+    /// The domain whose policies count the requests. At most 128 bytes.
     #[serde(default = "default_domain")]
     #[schemars(length(min = 1, max = 128))]
     #[schemars(extend("x-kubernetes-validations" = [
@@ -129,12 +129,12 @@ pub struct TargetRef {
     #[schemars(length(min = 1, max = 253))]
     #[schemars(regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"))]
     pub name: String,
-    /// Always refused: a binding targets routes of its own namespace.
+    /// Not allowed: a binding targets routes of its own namespace.
     // This and `sectionName` are in the schema, so that the API server gives the reason instead of dropping them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub namespace: Option<String>,
-    /// Always refused: a binding targets whole routes.
+    /// Not allowed: a binding targets whole routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub section_name: Option<String>,
@@ -205,8 +205,8 @@ pub struct KeySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub name: Option<String>,
-    /// For a `HeaderDigest`, instead of `name`: the headers in any of which clients send the secret, such as
-    /// `[Authorization, X-Api-Key]`. A request with different secrets in them is refused. Needs version 0.6.
+    /// For a `HeaderDigest`, instead of `name`: the headers that may carry the secret, such as
+    /// `[Authorization, X-Api-Key]`. A request with different secrets in them is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = KeySource::HEADERS_MAX))]
     #[schemars(inner(length(min = 1, max = 256), regex(pattern = HEADER_NAME)))]

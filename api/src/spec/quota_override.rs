@@ -57,7 +57,7 @@ pub struct QuotaOverrideSpec {
         {"rule": "size(self) == 0 || self.exists(m, !has(m.not) || !m.not)", "message": ONLY_NEGATED},
     ]))]
     pub matches: Vec<Match>,
-    /// The limits that differ. Required unless `exempt` is set.
+    /// The limits that differ from the policy. Give either `limits` or `exempt: true`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16))]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
@@ -65,8 +65,8 @@ pub struct QuotaOverrideSpec {
     /// `true` exempts these requests from the policy: it neither counts nor denies them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
-    /// Of the overrides that match a request, those with the highest priority come first, however specific the others
-    /// are. Defaults to 0, and may be negative. Needs feature level 4.
+    /// If several overrides match a request, the highest priority wins, even over a more specific override. Defaults to
+    /// 0, and may be negative.
     #[serde(default, skip_serializing_if = "super::is_default")]
     #[schemars(range(min = i32::MIN, max = i32::MAX))]
     pub priority: i32,
@@ -111,11 +111,12 @@ pub struct ObjectLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "optional_hits")]
     pub limit: Option<i64>,
-    /// The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+    /// The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it. To deny everything,
+    /// set `limit` to 0, not `burst`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "optional_hits")]
     pub burst: Option<i64>,
-    /// The IANA time zone of a `CalendarWindow`.
+    /// The case-sensitive IANA time zone of a `CalendarWindow`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time_zone")]
     pub time_zone: Option<String>,
@@ -123,14 +124,14 @@ pub struct ObjectLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 31))]
     pub starts_on: Option<i64>,
-    /// Whether a `CalendarWindow` or `Balance` only counts, and denies nothing. Needs feature level 4.
+    /// Whether a `CalendarWindow` or `Balance` only counts, and denies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub soft: Option<bool>,
-    /// Always refused: only an inline override can change a window.
+    /// Not allowed: only an inline override can change a window.
     // In the schema, so that the API server gives the reason instead of dropping an unknown field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Duration>,
-    /// Always refused: only the policy's own limit has it.
+    /// Not allowed in an override. Set it in the policy's limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [{"rule": "false", "message": BLOCK_IN_OVERRIDE}]))]
     pub block_for: Option<Duration>,

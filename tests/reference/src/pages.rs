@@ -14,6 +14,8 @@ use crate::markdown::{anchor, cell, inline, row, sentence};
 use crate::{Result, repository};
 
 const COMMANDS: &str = "Commands";
+/// Every command of the plugin has them, so no command mentions them.
+const GLOBAL_FLAGS: &str = "Global flags";
 const PROGRAMS: [&str; 3] = ["ratelimiter", "quorate-operator", "kubectl-quorate"];
 
 pub struct Page {
@@ -74,17 +76,19 @@ fn settings(programs: &Path) -> Result<Parts> {
         Ok(sections.into_iter().filter(|section| section.title != COMMANDS).collect())
     };
     let mut parts = Parts::new();
-    let mut overview = "| setting | default | |\n|---|---|---|\n".to_owned();
+    let mut overview = "| topic | settings |\n|---|---|\n".to_owned();
     let mut on_kubernetes = "| setting | on Kubernetes |\n|---|---|\n".to_owned();
     for section in sections("ratelimiter")? {
-        let details = parts.entry(section.title).or_default();
+        let details = parts.entry(section.title.clone()).or_default();
+        let mut index = Vec::new();
         for setting in &section.entries {
-            let (name, default) = (variable(setting)?, default(setting));
+            let name = variable(setting)?;
+            let default = default(setting);
             let link = format!("[`{name}`](#{})", anchor(name));
-            overview += &row(&[&link, &default, &inline(setting.paragraphs[0].trim_end_matches('.'))]);
             let default = if default.is_empty() { default } else { format!(" Default: {default}.") };
-            let (summary, flag) = (sentence(&setting.paragraphs[0]), &setting.syntax);
-            writeln!(details, "#### `{name}`\n\n{summary}{default} Flag: `{flag}`.\n")?;
+            let summary = sentence(&setting.paragraphs[0]);
+            let flag = &setting.syntax;
+            writeln!(details, "### `{name}`\n\n{summary}{default} Flag: `{flag}`.\n")?;
             for paragraph in &setting.paragraphs[1..] {
                 writeln!(details, "{}\n", inline(paragraph))?;
             }
@@ -93,7 +97,9 @@ fn settings(programs: &Path) -> Result<Parts> {
                 Some((_, Source::Env(_))) => on_kubernetes += &row(&[&link, "`spec.env`"]),
                 Some((_, Source::Operator(_))) | None => {}
             }
+            index.push(link);
         }
+        overview += &row(&[&section.title, &index.join(", ")]);
     }
     let mut operator = "| setting | default | |\n|---|---|---|\n".to_owned();
     for setting in sections("quorate-operator")?.iter().flat_map(|section| &section.entries) {
@@ -107,22 +113,45 @@ fn settings(programs: &Path) -> Result<Parts> {
 
 fn commands(programs: &Path) -> Result<Parts> {
     let mut parts = Parts::new();
+    let mut earlier: BTreeMap<String, PrintedCommand> = BTreeMap::new();
     for name in PROGRAMS {
         let program = programs.join(name);
         // kubectl runs its plugins under another name.
         let name = name.replace("kubectl-", "kubectl ");
-        let (mut overview, mut details) = ("| command | |\n|---|---|\n".to_owned(), String::new());
+        let mut overview = "| command | |\n|---|---|\n".to_owned();
+        let mut details = String::new();
         let sections = Help::of(&program, None)?.sections.into_iter();
         for command in sections.filter(|section| section.title == COMMANDS).flat_map(|section| section.entries) {
             let title = format!("{name} {}", command.syntax);
             overview += &row(&[&format!("[`{}`](#{})", command.syntax, anchor(&title)), &cell(&command.paragraphs)]);
-            let help = Help::of(&program, Some(&command.syntax))?;
+            let mut help = Help::of(&program, Some(&command.syntax))?;
+            if let Some(original) = earlier.get(&command.syntax) {
+                link_repeated_flags(&mut help, original);
+            }
             writeln!(details, "### `{title}`\n\n{}", command_text(&help, &mut parts)?)?;
+            earlier.insert(command.syntax, PrintedCommand { title, help });
         }
         parts.insert(format!("{name}: overview"), overview);
         parts.insert(format!("{name}: commands"), details);
     }
     Ok(parts)
+}
+
+struct PrintedCommand {
+    title: String,
+    help: Help,
+}
+
+/// Replaces the flags that another program's command of the same name has too by one entry that links to them.
+fn link_repeated_flags(help: &mut Help, original: &PrintedCommand) {
+    let is_repeated = |entry: &Entry| original.help.sections.iter().any(|section| section.entries.contains(entry));
+    let Some(options) = help.sections.iter_mut().find(|section| section.title == "Options") else { return };
+    let repeated: Vec<_> = options.entries.iter().filter(|it| is_repeated(it)).map(|it| it.syntax.clone()).collect();
+    if repeated.len() > 1 {
+        let link = format!("As in [`{}`](#{})", original.title, anchor(&original.title));
+        options.entries.retain(|entry| !is_repeated(entry));
+        options.entries.push(Entry { syntax: repeated.join("`, `"), paragraphs: vec![link], ..Entry::default() });
+    }
 }
 
 /// Flags with a heading of their own belong to several commands. They are added to `shared`, and the text links to them.
@@ -138,7 +167,9 @@ fn command_text(help: &Help, shared: &mut Parts) -> Result<String> {
         if *shared.entry(title.clone()).or_insert_with(|| table.clone()) != table {
             return Err(format!("commands have different flags below the heading {title}").into());
         }
-        writeln!(text, "It accepts the [{}](#{}).\n", title.to_lowercase(), anchor(title))?;
+        if title != GLOBAL_FLAGS {
+            writeln!(text, "It accepts the [{}](#{}).\n", title.to_lowercase(), anchor(title))?;
+        }
     }
     for paragraph in &help.epilogue {
         match paragraph.strip_prefix("Examples:\n  ") {

@@ -4,10 +4,6 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray,
 };
 
-/// How a description ends that names the release of its field, and what replaces that end. The reference page keeps it.
-const RELEASE_NOTES: [(&str, &str); 3] =
-    [(" Needs feature level ", ""), (" Needs version ", ""), (", and needs feature level ", ".")];
-
 pub fn readable(mut definition: CustomResourceDefinition) -> CustomResourceDefinition {
     for version in &mut definition.spec.versions {
         if let Some(schema) = version.schema.as_mut().and_then(|it| it.open_api_v3_schema.as_mut()) {
@@ -44,12 +40,7 @@ fn tidy(name: &str, schema: &mut JSONSchemaProps) {
 /// One line for each paragraph, because `kubectl` wraps lines itself.
 fn reflowed(description: &str) -> String {
     let paragraphs: Vec<_> = description.split("\n\n").map(|paragraph| paragraph.replace('\n', " ")).collect();
-    let text = paragraphs.join("\n\n");
-    let without = |(start, end): (&str, &str)| {
-        let (before, note) = text.split_once(start)?;
-        (!note.contains(". ")).then(|| format!("{before}{end}"))
-    };
-    RELEASE_NOTES.into_iter().find_map(without).unwrap_or(text)
+    paragraphs.join("\n\n")
 }
 
 /// The fields of the Kubernetes types that a cluster passes on. Their schemas are written by hand, and share their parts.

@@ -1,5 +1,6 @@
 //! Generates pages of the documentation from the resource definitions and the reasons of conditions.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write;
 
@@ -7,45 +8,63 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use quorate_crds::{ConditionType, Reason};
 use serde_json::Value;
 
+/// For each set of fields that the page has so far, as JSON, a link to its rows.
+type Shown = BTreeMap<String, String>;
+
 /// docs/reference/resources.md: every field of all resources.
+///
+/// It omits the messages of validation rules, which say what is wrong. A field's description says what is allowed.
 pub fn resources(definitions: &[CustomResourceDefinition]) -> Result<String, Box<dyn Error>> {
     let mut page = "# Resources\n\n\
-        Every field of `RateLimitCluster`, `QuotaPolicy`, `QuotaOverride` and `QuotaBinding`. `make generate` prints this \
-        page from their definitions in `manifests/crds`.\n\n\
-        The API server validates all of it when you apply an object: types, bounds, patterns and the rules below. \
-        It rejects or drops unknown fields, depending on `kubectl --validate`. Durations are written like \
-        `90s`, `1h30m`, `500ms`, `7d` or `2w`.\n"
+        <!-- `make generate` writes this page from the types in api/src/spec and crds/src. -->\n\n\
+        Every field of [RateLimitCluster](#ratelimitcluster), [QuotaPolicy](#quotapolicy), \
+        [QuotaOverride](#quotaoverride) and [QuotaBinding](#quotabinding). `kubectl explain` shows the same texts.\n\n\
+        * The API server validates an object when you apply it. It rejects or drops unknown fields, depending on \
+        `kubectl --validate`.\n\
+        * Write durations like `90s`, `1h30m`, `500ms`, `7d` or `2w`.\n\
+        * A field without a description has the same meaning and syntax as in Kubernetes.\n\
+        * The key of a label or annotation has up to 63 letters, digits, `-`, `_` and `.`, after an optional DNS name \
+        and `/`.\n\
+        * The operator reserves the keys `quorate.dev/*` and `app.kubernetes.io/{name,instance,component,managed-by}`. \
+        You cannot set them on the objects of a cluster.\n\
+        * The name of a RateLimitCluster has at most 40 lower case letters, digits and `-`, and starts with a letter. \
+        It must not end in `-peers`, which is the suffix of the Service through which nodes find each other.\n"
         .to_owned();
+    let mut shown = Shown::new();
     for definition in definitions {
         let names = &definition.spec.names;
         let version = definition.spec.versions.first().ok_or("a definition without a version")?;
         let schema = serde_json::to_value(version.schema.as_ref().ok_or("a version without a schema")?)?;
         let schema = &schema["openAPIV3Schema"];
         let short = names.short_names.iter().flatten().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
-        write!(page, "\n## {}\n\n{} Short {short}", names.kind, schema["description"].as_str().unwrap_or_default())?;
+        write!(
+            page,
+            "\n## {}\n\n{} Its short name is {short}",
+            names.kind,
+            schema["description"].as_str().unwrap_or_default()
+        )?;
         if version.subresources.as_ref().is_some_and(|subresources| subresources.scale.is_some()) {
             write!(page, "; `kubectl scale` works")?;
         }
         writeln!(page, ".")?;
-        let rules = rule_messages(schema);
-        if !rules.is_empty() {
-            writeln!(page, "\n* {}", rules.join("\n* "))?;
-        }
         for part in ["spec", "status"] {
             writeln!(page, "\n### {}: {part}\n", names.kind)?;
-            let rules = rule_messages(&schema["properties"][part]);
-            if !rules.is_empty() {
-                writeln!(page, "* {}\n", rules.join("\n* "))?;
-            }
             writeln!(page, "| field | type | default | |\n|---|---|---|---|")?;
-            fields("", &schema["properties"][part], &mut page)?;
+            let anchor = format!("{}-{part}", names.kind.to_lowercase());
+            fields("", &schema["properties"][part], &anchor, &mut shown, &mut page)?;
         }
     }
     Ok(page)
 }
 
-/// Writes a row for each field below `parent`, in the order of the paths.
-fn fields(parent: &str, schema: &Value, page: &mut String) -> Result<(), Box<dyn Error>> {
+/// Writes a row for each field below `parent`, in the order of the paths. `anchor` is that of the table.
+fn fields(
+    parent: &str,
+    schema: &Value,
+    anchor: &str,
+    shown: &mut Shown,
+    page: &mut String,
+) -> Result<(), Box<dyn Error>> {
     let required: Vec<&str> = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         let path = if parent.is_empty() { name.clone() } else { format!("{parent}.{name}") };
@@ -53,19 +72,24 @@ fn fields(parent: &str, schema: &Value, page: &mut String) -> Result<(), Box<dyn
             Value::Null if required.contains(&name.as_str()) => "required".to_owned(),
             // The defaults of an object's fields have rows of their own.
             Value::Null | Value::Object(_) => String::new(),
+            Value::String(text) if !text.is_empty() => format!("`{text}`"),
             default => format!("`{default}`"),
         };
-        let mut words = vec![field["description"].as_str().unwrap_or_default().replace('\n', " ")];
-        words.extend(rule_messages(field).iter().map(|rule| format!("Rule: {rule}.")));
-        let words = words.join(" ").trim().replace('|', "\\|");
-        writeln!(page, "| `{path}` | {} | {default} | {words} |", kind(field))?;
-        // Its many levels are those of a pod, and have no descriptions.
-        if name == "affinity" {
-            continue;
-        }
-        fields(&path, field, page)?;
-        if let Some(items) = field.get("items").filter(|items| items.get("properties").is_some()) {
-            fields(&format!("{path}[]"), items, page)?;
+        let description = field["description"].as_str().unwrap_or_default();
+        let words = description.replace("\n\n", "<br>").replace('\n', " ").replace('|', "\\|");
+        write!(page, "| `{path}` | {} | {default} | {words}", kind(field))?;
+        let object = field.get("items").unwrap_or(field);
+        let children = object["properties"].to_string();
+        // The many levels of `affinity` are those of a pod, and have no descriptions.
+        if object["properties"].is_null() || name == "affinity" {
+            writeln!(page, " |")?;
+        } else if let Some(link) = shown.get(&children) {
+            writeln!(page, " Same fields as {link}. |")?;
+        } else {
+            writeln!(page, " |")?;
+            shown.insert(children, format!("[`{path}`](#{anchor})"));
+            let brackets = if field["type"] == "array" { "[]" } else { "" };
+            fields(&format!("{path}{brackets}"), object, anchor, shown, page)?;
         }
     }
     Ok(())
@@ -83,7 +107,7 @@ fn kind(field: &Value) -> String {
         "string" if field["format"] == "date-time" => "time".to_owned(),
         "string" => format!("text{}", most("maxLength")),
         name @ ("integer" | "number") => match (field["minimum"].as_f64(), field["maximum"].as_f64()) {
-            (Some(low), Some(high)) => format!("{low} to {high}"),
+            (Some(low), Some(high)) => format!("{low} to {high}").replace(" 1000000000000000", " 10^15"),
             _ => name.to_owned(),
         },
         // Only quantities have no type.
@@ -92,16 +116,12 @@ fn kind(field: &Value) -> String {
     }
 }
 
-fn rule_messages(schema: &Value) -> Vec<String> {
-    let rules = schema["x-kubernetes-validations"].as_array().into_iter().flatten();
-    rules.filter_map(|rule| rule["message"].as_str()).map(ToOwned::to_owned).collect()
-}
-
 /// docs/reference/conditions.md: every condition, and one table with every reason.
 pub fn conditions() -> Result<String, Box<dyn Error>> {
     let mut page = "# Conditions\n\n\
         The operator reports the state of each resource in `status.conditions`. A condition has a status and a *reason*. \
-        Events and metrics use the same reasons. `make generate` prints this page from the code.\n\n\
+        Events and metrics use the same reasons.\n\n\
+        <!-- `make generate` writes this page from crds/src/reason.rs. -->\n\n\
         `kubectl describe` shows the conditions of an object, with a message that names the affected objects.\n\n\
         | condition | resource | `True` means |\n|---|---|---|\n"
         .to_owned();
@@ -115,8 +135,9 @@ pub fn conditions() -> Result<String, Box<dyn Error>> {
     }
     page.push_str(
         "\nWhile an object does not match its spec, it also has `Reconciling=True`, or `Stalled=True` if somebody must \
-         act. Flux, Argo CD and `kubectl` plugins [wait by these](../guides/gitops.md). Each repeats the reason of \
-         another condition. A problem that another object can end is `Stalled` only after 60 s.\n\n\
+         act. Flux, Argo CD and `kubectl` plugins [read these two conditions](../guides/gitops.md) to wait for a \
+         rollout. Both repeat the reason of another condition. If a change to another object could fix the problem, \
+         `Stalled` appears only after 60 s.\n\n\
          A QuotaBinding also has `Accepted` and `Enforced` for each entry of `status.ancestors`, like other policies of \
          Gateway API. It shares most reasons with QuotaPolicy.\n",
     );

@@ -108,8 +108,9 @@ describe! { DECISIONS:
     /// Requests through an Envoy filter with a `setting` that keeps their binding from working: `observability_mode`, `body_mode` or
     /// `send_body_without_waiting_for_header_response`. See docs/guides/runbook.md#envoys-filter-is-misconfigured.
     EXT_PROC_MISCONFIGURED_TOTAL = COUNTER "quorate_ext_proc_misconfigured_total" ["setting"];
-    /// Requests of gateways without the header or claim of a `key`. They share one counter. `binding` is `none` for
-    /// `AUTHORIZE_DESCRIPTORS`. The first 4096 keys get their own series. See docs/reference/bindings.md#keys.
+    /// Gateway requests that lack the header or claim for a `key`. All such requests share one counter. `binding` is
+    /// `none` for `AUTHORIZE_DESCRIPTORS`. The first 4096 keys get their own series. See
+    /// docs/reference/bindings.md#keys.
     MISSING_KEYS_TOTAL = COUNTER "quorate_missing_keys_total" ["binding", "key"];
     /// Redis commands; only with `RESP_PORT`. `result` is `ok`, `error` or `unavailable`. `error` means a client error,
     /// or that a library probed for a feature when it connected. `unavailable` means no decision, or that the domain
@@ -148,12 +149,13 @@ describe! { DECISIONS:
     COUNTERS = GAUGE "quorate_counters" [];
     /// The maximum number of counters in the cluster. See docs/guides/capacity.md.
     COUNTERS_MAX = GAUGE "quorate_counters_max" [];
-    /// The utilization of the fullest share of the counters. Each policy or Redis domain may use only its share. At 1,
-    /// that policy rejects new clients, or that domain rejects new Redis keys. See docs/guides/capacity.md#shares.
+    /// Each policy or Redis domain may use only a share of the counters. This is the utilization of the fullest share.
+    /// At 1, that policy rejects new clients, or that domain rejects new Redis keys. See
+    /// docs/guides/capacity.md#shares.
     COUNTERS_SHARE_USED_RATIO = GAUGE "quorate_counters_share_used_ratio" [];
     /// The policy revision that this node has applied. It differs between nodes only briefly.
     POLICY_REVISION = GAUGE "quorate_policy_revision" [];
-    /// 1 from a failed reload of this node's policy files until one succeeds. The node's log has the cause.
+    /// 1 if the last reload of this node's policy files failed. The node's log has the cause.
     POLICY_RELOAD_FAILED = GAUGE "quorate_policy_reload_failed" [];
     /// QuotaOverrides in the cluster, including those without effect. The maximum is 200,000.
     OVERRIDES = GAUGE "quorate_overrides" [];
@@ -165,22 +167,22 @@ describe! { ACCOUNTS:
     /// The memory that a policy with accounts is charged for, at 80 bytes per counter: its accounts with all periods
     /// that they may keep, its adjustments, and its other counters. `quorate_counters` includes it.
     ACCOUNTS_BYTES = GAUGE "quorate_accounts_bytes" ["policy"];
-    /// The utilization of the share of the counters that a policy with accounts has. At 1, the policy rejects new
-    /// clients, and adjustments that need memory. See docs/guides/runbook.md#too-many-accounts.
+    /// How much of its share of the counters a policy with accounts uses. At 1, the policy rejects new clients, and
+    /// adjustments that need memory. See docs/guides/runbook.md#too-many-accounts.
     ACCOUNTS_SHARE_USED_RATIO = GAUGE "quorate_accounts_share_used_ratio" ["policy"];
     /// The memory of the threshold events of all namespaces. The maximum is 16 MiB for one namespace and 32 MiB in
     /// total; beyond that, the oldest events are dropped.
     EVENTS_BYTES = GAUGE "quorate_events_bytes" [];
-    /// Reports that no limit took, so that they are not billed. `reason` is `no_policy` (none matches), `exempt` (an
+    /// Reports that no limit counted. They are not billed. `reason` is `no_policy` (none matches), `exempt` (an
     /// override exempts the client), `no_limit` (no matching limit takes its hits or any of its costs),
-    /// `plan_forgotten` (it was refused, because the plans of its time are no longer known) or
-    /// `exempt_without_keys` (it is exempt from accounts, but lacks keys that could select another override). See
+    /// `plan_forgotten` (it was refused, because the plans of its time are no longer known) or `exempt_without_keys`
+    /// (it is exempt from accounts, but lacks keys that could select another override). See
     /// docs/guides/runbook.md#reports-are-not-recorded.
     UNRECORDED_REPORTS_TOTAL = COUNTER "quorate_unrecorded_reports_total" ["door", "reason"];
     /// Reports that charged nothing, because their `id` had already counted.
     REPEATED_REPORTS_TOTAL = COUNTER "quorate_repeated_reports_total" [];
-    /// Requests of gateways that were denied for lack of a decision, were charged nevertheless, and whose accounts
-    /// this node then refunded.
+    /// Gateway requests that this node refunded to their accounts. Each was denied because no decision came in time,
+    /// but was still charged.
     REFUNDED_DENIALS_TOTAL = COUNTER "quorate_refunded_denials_total" [];
     /// The ids of reports that a domain remembers. Every node reports the cluster-wide value, so aggregate with `max`,
     /// not `sum`.
@@ -246,8 +248,8 @@ describe! { CLUSTER:
 describe! { NODE:
     /// Commands waiting to be forwarded to the leader or proposed.
     ADMISSION_WAITING = GAUGE "quorate_admission_waiting" [];
-    /// 1 while the cluster has left this node without an answer for more than 3 s. Requests that fail open are then admitted
-    /// immediately.
+    /// 1 while this node has had no response from the cluster for more than 3 s. Requests that fail open are then
+    /// admitted immediately.
     OUTAGE = GAUGE "quorate_outage" [];
     /// Log entries that this node proposed as leader.
     ADMISSION_ENTRIES_TOTAL = COUNTER "quorate_admission_entries_total" [];
