@@ -1,5 +1,5 @@
 //! Charges costs to a customer's account, tops it up, and follows its alerts. Start nodes with `make run` first, and
-//! apply the policy `plan` from `docs/guides/rust.md`.
+//! apply the policy `plan` from `docs/guides/billing-rust.md`.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -34,10 +34,14 @@ return nil
 
 var codeBlock = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```$")
 
+// policyFile finds the name under which the reader saves the only policy of a page.
+var policyFile = regexp.MustCompile("it as `(\\w+\\.yaml)`")
+
 func TestExamplesPrintWhatThePagesShow(t *testing.T) {
 	for page, route := range map[string]string{
-		"../README.md":               "404 []",
-		"../../../docs/guides/go.md": `302 ["quorate/default/default";q=10;w=60]`,
+		"../README.md":                       "404 []",
+		"../../../docs/guides/go.md":         `302 ["default/api/default";q=10;w=60]`,
+		"../../../docs/guides/billing-go.md": "404 []",
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()
@@ -58,7 +62,7 @@ func TestExamplesPrintWhatThePagesShow(t *testing.T) {
 				case "text":
 					want += content
 				case "yaml":
-					writeFile(t, dir, "budget.yaml", content)
+					writeFile(t, dir, policyFile.FindStringSubmatch(text)[1], content)
 				case "sh":
 					run("sh", "-ec", strings.ReplaceAll(content, "curl", "curl --silent"))
 				default:

@@ -1,4 +1,4 @@
-"""Runs every example of the README and the guide, and compares what they print."""
+"""Runs every example of the README and the guides, and compares what they print."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ from .waiting import eventually
 
 README = REPOSITORY / "client/python/README.md"
 GUIDE = REPOSITORY / "docs/guides/python.md"
+BILLING = REPOSITORY / "docs/guides/billing-python.md"
 SLOTS = REPOSITORY / "docs/guides/concurrency.md"
 ELSEWHERE = {
     "make run": "the cluster of these tests takes its place",
@@ -108,11 +109,11 @@ def test_examples_of_the_readme_print_what_it_shows(
     run(README, cluster, folder, capsys)["client"].close()
 
 
-def test_examples_of_the_guide_print_what_it_shows(
+def test_examples_of_the_billing_guide_print_what_it_shows(
     cluster: Cluster, client: Client, folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    variables = run(GUIDE, cluster, folder, capsys)
-    assert [part for part, _ in variables["reports"]] == ["sales", "stock"]
+    variables = run(BILLING, cluster, folder, capsys)
+    variables["client"].close()
     variables["admin"].close()
 
     def left(team: str) -> int | None:
@@ -131,9 +132,17 @@ def test_examples_of_the_guide_print_what_it_shows(
         app.portal.call(disconnect, variables["app"], "/ask", b"team=mobile&question=What+is+a+quorum", 3)
         app.portal.call(variables["budgets"].aclose)
     assert left("mobile") == 10000 - 3
+
+
+def test_examples_of_the_guide_print_what_it_shows(
+    own_cluster: Cluster, folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    # The guide's policy covers the default domain, which other tests use.
+    variables = run(GUIDE, own_cluster, folder, capsys)
+    assert [part for part, _ in variables["reports"]] == ["sales", "stock"]
     # All three count one key in one quota.
     servers: list[Any] = [
-        TestClient(variables["limited"]),
+        TestClient(variables["app"]),
         Browser(variables["shop"]),
         Browser(variables["application"]),
     ]
@@ -142,7 +151,7 @@ def test_examples_of_the_guide_print_what_it_shows(
     assert statuses == [404] * 10 + [429] * 5
 
     def usage() -> str:
-        return HTTP.get(cluster.translate("http://localhost:20101/v1/usage")).text
+        return HTTP.get(own_cluster.translate("http://localhost:20101/v1/usage")).text
 
     eventually(lambda: hashed_key("sk-dora") in usage())
     assert "sk-dora" not in usage()

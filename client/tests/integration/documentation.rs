@@ -32,6 +32,7 @@ mod production;
 mod tokens;
 
 const GUIDE: &str = "../docs/guides/rust.md";
+const BILLING: &str = "../docs/guides/billing-rust.md";
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
@@ -79,7 +80,7 @@ fn pages_show_only_code_that_is_tested() {
         ["accounts", "check", "layer", "lock", "production", "tokens"].map(|name| format!("examples/{name}.rs"));
     let sources = sources.iter().map(String::as_str).chain(["tests/integration/documentation.rs"]);
     let tested: String = sources.map(|source| without_spaces(&read(source))).collect();
-    for (page, count) in [("README.md", 2), (GUIDE, 22)] {
+    for (page, count) in [("README.md", 2), (GUIDE, 15), (BILLING, 7)] {
         let shown = blocks(page, "rust");
         assert_eq!(shown.len(), count, "{page}");
         for block in shown {
@@ -96,7 +97,8 @@ async fn examples_work() {
     std::fs::write(secrets.path().join("token"), "3b1f\n").unwrap();
     production::secured(secrets.path()).unwrap();
     let policies = tempfile::tempdir().unwrap();
-    std::fs::write(policies.path().join("guide.yaml"), blocks(GUIDE, "yaml").join("---\n")).unwrap();
+    let shown = [blocks(GUIDE, "yaml"), blocks(BILLING, "yaml")].concat();
+    std::fs::write(policies.path().join("guide.yaml"), shown.join("---\n")).unwrap();
     let nodes = Nodes::start(1, &[("POLICIES", policies.path().to_str().unwrap())]).await;
     let client = nodes.client();
 

@@ -50,6 +50,7 @@ function blocks(page, language, { url, adminUrl } = node) {
 
 const REPOSITORY = join(PACKAGE, "../..");
 const GUIDE = readFileSync(join(REPOSITORY, "docs/guides/typescript.md"), "utf8");
+const BILLING = readFileSync(join(REPOSITORY, "docs/guides/billing-typescript.md"), "utf8");
 const README = readFileSync(join(PACKAGE, "README.md"), "utf8");
 const releases = await Promise.all(
   Object.entries(RELEASES).map(async ([version, programs], index) => {
@@ -107,6 +108,7 @@ test("examples compile", async () => {
     "route.mts": route,
     "fastify.mts": fastify,
     "steps.mts": steps.join("\n"),
+    "billing.mts": blocks(BILLING, "ts").join("\n"),
     "readme.mts": blocks(README, "ts").join("\n"),
   };
   for (const { version, programs, commit, oldBlocks } of releases) {
@@ -126,10 +128,16 @@ test("examples compile", async () => {
 });
 
 test("examples print what the guide and the README show", async () => {
-  write(project, { "budget.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca, "secrets/token": secure.token });
+  write(project, { "api.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca, "secrets/token": secure.token });
   for (const command of blocks(GUIDE, "sh")) await run(project, "sh", "-c", command);
   assert.equal(await run(project, "node", "steps.mjs"), blocks(GUIDE, "text").join(""));
   assert.equal(await run(project, "node", "readme.mjs"), blocks(README, "text").join(""));
+});
+
+test("examples print what the billing guide shows", async () => {
+  write(project, { "budget.yaml": blocks(BILLING, "yaml")[0] });
+  for (const command of blocks(BILLING, "sh")) await run(project, "sh", "-c", command);
+  assert.equal(await run(project, "node", "billing.mjs"), blocks(BILLING, "text").join(""));
 });
 
 for (const { version, oldBlocks } of releases) {
@@ -139,11 +147,11 @@ for (const { version, oldBlocks } of releases) {
     assert.equal(await run(project, "node", `steps-${version}.mjs`), oldBlocks("text").join(""));
   });
   test(`example of ${version} for Express limits its route`, () =>
-    assertLimited(project, [`express-${version}.mjs`], "express"));
+    assertLimited(project, [`express-${version}.mjs`], "express", "quorate/default"));
 }
 
-/** Starts a server with these arguments of `node`, and uses up the default quota of 10 requests. */
-async function assertLimited(cwd, args, key) {
+/** Starts a server with these arguments of `node`, and uses up the policy's quota of 10 requests. */
+async function assertLimited(cwd, args, key, policy = "default/api") {
   const server = spawn("node", args, { cwd, env, stdio: ["ignore", "ignore", "inherit"] });
   const exited = once(server, "exit");
   try {
@@ -158,7 +166,7 @@ async function assertLimited(cwd, args, key) {
     for (let left = 9; left >= 0; left--) {
       const response = await get();
       assert.equal(await response.text(), "found");
-      assert.match(response.headers.get("ratelimit"), new RegExp(`^"quorate/default/default";r=${left};`));
+      assert.match(response.headers.get("ratelimit"), new RegExp(`^"${policy}/default";r=${left};`));
     }
     const denied = await get();
     assert.deepEqual([denied.status, await denied.json()], [429, { title: "The quota is used up", status: 429 }]);
