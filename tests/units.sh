@@ -5,7 +5,7 @@
 export PROPTEST_CASES=${PROPTEST_CASES:-64}
 
 # `make test` runs the unit tests of these.
-node_packages=(quorate-{access-log,api,certificates,client,limits,logging,membership,node} quorate-node-{network,platform,replica,server,storage})
+node_packages=(quorate-{access-log,api,certificates,client,command-line,limits,logging,membership,node} quorate-node-{network,platform,replica,server,storage})
 # The test programs of `make test-models`.
 model_tests=(admission quorate_auditor quorate_model seeds world)
 

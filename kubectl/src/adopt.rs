@@ -4,11 +4,12 @@
 use quorate_crds::cluster::{CLUSTER_KIND, CLUSTER_LABEL};
 use serde_json::{Value, json};
 
+use crate::failure::Failure;
 use crate::kubectl::{Kubectl, MANAGED, name};
 
 const KINDS: &str = "statefulsets,services,configmaps,secrets,networkpolicies,poddisruptionbudgets,cronjobs,jobs";
 
-pub fn run(kubectl: &Kubectl, cluster: &str) -> Result<(), String> {
+pub fn run(kubectl: &Kubectl, cluster: &str) -> Result<(), Failure> {
     let owner = kubectl.json(&["get", "ratelimitcluster", cluster])?;
     let selector = format!("{MANAGED},{CLUSTER_LABEL}={cluster}");
     let mut adopted = 0;

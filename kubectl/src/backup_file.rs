@@ -9,6 +9,7 @@ use serde_json::Value;
 use siphasher::sip::SipHasher13;
 use tempfile::NamedTempFile;
 
+use crate::failure::{Failure, failure};
 use crate::kubectl::{Direction, Kubectl, printable};
 
 pub struct Verified {
@@ -19,14 +20,14 @@ pub struct Verified {
 
 /// Saves the state of this pod's node. `path` is replaced only by a verified file that is on disk, and only its owner
 /// may read it.
-pub fn save(kubectl: &Kubectl, pod: &str, is_stale: bool, path: &Path) -> Result<Verified, String> {
-    let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
+pub fn save(kubectl: &Kubectl, pod: &str, is_stale: bool, path: &Path) -> Result<Verified, Failure> {
+    let failed = |error: io::Error| failure!("cannot write {}: {error}", path.display());
     let path = std::path::absolute(path).map_err(failed)?;
     let directory = path.parent().unwrap_or(&path);
     let file = NamedTempFile::with_prefix_in(".quorate-partial-", directory).map_err(failed)?;
     let arguments: Vec<_> = ["backup", "-"].into_iter().chain(is_stale.then_some("--stale")).collect();
     let copied = kubectl.copy(pod, &arguments, Direction::Download, file.as_file());
-    copied.map_err(|error| format!("cannot back up {pod} to {}: {error}", path.display()))?;
+    copied.map_err(|error| failure!("cannot back up {pod} to {}: {error}", path.display()))?;
     file.as_file().sync_all().map_err(failed)?;
     let verified = verify(kubectl, pod, file.path())?;
     file.persist(&path).map_err(|error| failed(error.error))?;
@@ -38,11 +39,11 @@ pub fn save(kubectl: &Kubectl, pod: &str, is_stale: bool, path: &Path) -> Result
 }
 
 /// Sends the file to a running pod, which checks its checksum and its version.
-pub fn verify(kubectl: &Kubectl, pod: &str, path: &Path) -> Result<Verified, String> {
+pub fn verify(kubectl: &Kubectl, pod: &str, path: &Path) -> Result<Verified, Failure> {
     let fingerprint = fingerprint(path)?;
     let text = kubectl.copy(pod, &["inspect", "-", "--json"], Direction::Upload, &open(path)?);
-    let text = text.map_err(|error| format!("{pod} cannot verify {}: {error}", path.display()))?;
-    let facts: Value = serde_json::from_str(&text).map_err(|error| format!("{pod} did not print JSON: {error}"))?;
+    let text = text.map_err(|error| failure!("{pod} cannot verify {}: {error}", path.display()))?;
+    let facts: Value = serde_json::from_str(&text).map_err(|error| failure!("{pod} did not print JSON: {error}"))?;
     let [cluster, time] = ["cluster", "createdAt"].map(|field| facts[field].as_str().unwrap_or_default());
     let [policies, counters, locks] = ["policies", "counters", "locks"].map(|field| &facts[field]);
     // Older nodes have none.
@@ -56,15 +57,15 @@ pub fn verify(kubectl: &Kubectl, pod: &str, path: &Path) -> Result<Verified, Str
     Ok(Verified { fingerprint, summary: printable(&summary) })
 }
 
-pub fn open(path: &Path) -> Result<File, String> {
-    File::open(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+pub fn open(path: &Path) -> Result<File, Failure> {
+    File::open(path).map_err(|error| failure!("cannot read {}: {error}", path.display()))
 }
 
 /// Recognizes a verified file later, when no pod runs that could verify it again.
-pub fn fingerprint(path: &Path) -> Result<String, String> {
+pub fn fingerprint(path: &Path) -> Result<String, Failure> {
     let (mut reader, mut hasher) = (BufReader::new(open(path)?), SipHasher13::new());
     loop {
-        let bytes = reader.fill_buf().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        let bytes = reader.fill_buf().map_err(|error| failure!("cannot read {}: {error}", path.display()))?;
         let length = bytes.len();
         if length == 0 {
             return Ok(format!("{:016x}", hasher.finish()));

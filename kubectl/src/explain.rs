@@ -3,10 +3,12 @@
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
+use quorate_command_line::HashedArgs;
 use serde_json::Value;
 
 use crate::check::{self, Finding};
-use crate::hashed::HashedArgs;
+use crate::failure::{Cause, Failure, failure};
+use crate::hashed;
 use crate::kubectl::{Kubectl, NodeCommand, name};
 
 #[derive(clap::Args, Clone, Debug)]
@@ -47,7 +49,7 @@ struct Subject {
 
 impl Subject {
     /// `None` if the request is described by its domain.
-    fn of(args: &ExplainArgs, namespace: impl FnOnce() -> Result<String, String>) -> Result<Option<Self>, String> {
+    fn of(args: &ExplainArgs, namespace: impl FnOnce() -> Result<String, Failure>) -> Result<Option<Self>, Failure> {
         let Some(given) = args.route.as_ref().or(args.binding.as_ref()) else { return Ok(None) };
         let (namespace, name) = match given.split_once('/') {
             Some((namespace, name)) => (namespace.to_owned(), name.to_owned()),
@@ -66,15 +68,15 @@ impl Subject {
     }
 }
 
-pub fn run(kubectl: &Kubectl, args: &ExplainArgs) -> Result<(), String> {
+pub fn run(kubectl: &Kubectl, args: &ExplainArgs) -> Result<(), Failure> {
     let subject = Subject::of(args, || kubectl.namespace_of(&args.cluster))?;
     let arguments = arguments(args, subject.as_ref());
-    let command = NodeCommand { arguments, input: args.secrets.input(&args.client)?, since: "0.2" };
+    let command = NodeCommand { arguments, input: hashed::input(&args.secrets, &args.client)?, since: "0.2" };
     let answer = kubectl.run_in_node(&args.cluster, &command);
-    let is_unknown =
-        |flag: &&str| answer.as_ref().is_err_and(|it| it.contains(&format!("unexpected argument '{flag}")));
-    if let Some(flag) = ["--hashed", "--output"].into_iter().find(is_unknown) {
-        return Err(format!("{} runs a version without {flag}; it needs 0.6 or later", args.cluster));
+    if let Err(Failure { cause: Cause::UnknownFlag(flag), .. }) = &answer
+        && matches!(flag.as_str(), "--hashed" | "--output")
+    {
+        return Err(failure!("{} runs a version without {flag}; it needs 0.6 or later", args.cluster));
     }
     if let Ok(text) = &answer {
         print!("{text}");
@@ -87,8 +89,8 @@ pub fn run(kubectl: &Kubectl, args: &ExplainArgs) -> Result<(), String> {
         Err(error) => eprintln!("note: cannot check whether the gateway enforces this: {error}"),
     }
     match answer {
-        Err(error) if error.contains("unexpected argument '--") => {
-            Err(format!("{} runs a version without bindings; it needs 0.4 or later", args.cluster))
+        Err(Failure { cause: Cause::UnknownFlag(_), .. }) => {
+            Err(failure!("{} runs a version without bindings; it needs 0.4 or later", args.cluster))
         }
         answer => answer.map(drop),
     }
@@ -104,7 +106,7 @@ fn arguments(args: &ExplainArgs, subject: Option<&Subject>) -> Vec<String> {
     arguments.extend(args.cost.iter().map(|cost| format!("--cost={cost}")));
     // Nodes before 0.6 do not know the flag.
     arguments.extend((args.format == "json").then(|| "--output=json".to_owned()));
-    arguments.extend(args.secrets.arguments(&args.client));
+    arguments.extend(hashed::arguments(&args.secrets, &args.client));
     arguments
 }
 

@@ -10,6 +10,7 @@ use quorate_crds::Reason;
 use quorate_crds::cluster::{ANY_CLUSTER, CLUSTER_LABEL, CONTAINER};
 use serde_json::Value;
 
+use crate::failure::{Cause, Failure, failure};
 use crate::progress::{self, Progress};
 
 /// The pods of all operators.
@@ -18,7 +19,6 @@ pub const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
 pub const MANAGED: &str = "app.kubernetes.io/managed-by=quorate-operator";
 /// The name of a claim is this and the name of its pod.
 pub const CLAIM_PREFIX: &str = "data-";
-pub const NO_PODS: &str = "has no pods in this namespace";
 
 /// How often a command that waits reads the objects again.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -87,7 +87,7 @@ impl Kubectl {
         command
     }
 
-    fn output(&self, arguments: &[&str], input: Option<&str>) -> Result<String, String> {
+    fn output(&self, arguments: &[&str], input: Option<&str>) -> Result<String, Failure> {
         let mut command = self.command(arguments);
         command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::inherit() });
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(cannot_run)?;
@@ -99,7 +99,7 @@ impl Kubectl {
         self.wait_for(child, || format!("waiting for kubectl {}", words.join(" ")))
     }
 
-    fn wait_for(&self, child: Child, progress: impl Fn() -> String) -> Result<String, String> {
+    fn wait_for(&self, child: Child, progress: impl Fn() -> String) -> Result<String, Failure> {
         let report = |elapsed: Duration| eprintln!("{} s: {}", elapsed.as_secs(), progress());
         let output = self.progress.during(|| child.wait_with_output(), report).map_err(cannot_run)?;
         if output.status.success() {
@@ -107,14 +107,15 @@ impl Kubectl {
         }
         // kubectl logs each of its retries before it says what is wrong.
         let error = String::from_utf8_lossy(&output.stderr);
-        Err(error.trim().lines().filter(|line| !line.contains("\"Unhandled Error\"")).collect::<Vec<_>>().join("\n"))
+        let lines: Vec<_> = error.trim().lines().filter(|line| !line.contains("\"Unhandled Error\"")).collect();
+        Err(Failure::of_kubectl(&lines.join("\n")))
     }
 
     /// The output of a command.
     ///
     /// # Errors
     /// What `kubectl` reports.
-    pub fn text(&self, arguments: &[&str]) -> Result<String, String> {
+    pub fn text(&self, arguments: &[&str]) -> Result<String, Failure> {
         self.output(arguments, None)
     }
 
@@ -122,16 +123,16 @@ impl Kubectl {
     ///
     /// # Errors
     /// As [`text`](Self::text).
-    pub fn json(&self, arguments: &[&str]) -> Result<Value, String> {
+    pub fn json(&self, arguments: &[&str]) -> Result<Value, Failure> {
         let text = self.text(&[arguments, &["--output=json"]].concat())?;
-        serde_json::from_str(&text).map_err(|error| format!("kubectl did not print JSON: {error}"))
+        serde_json::from_str(&text).map_err(|error| failure!("kubectl did not print JSON: {error}"))
     }
 
     /// All objects of a kind that have these labels, in all namespaces unless the user has named one.
     ///
     /// # Errors
     /// As [`text`](Self::text).
-    pub fn list(&self, kind: &str, selector: &str) -> Result<Vec<Value>, String> {
+    pub fn list(&self, kind: &str, selector: &str) -> Result<Vec<Value>, Failure> {
         let scope = if self.namespace().is_some() { &[][..] } else { &["--all-namespaces"][..] };
         let mut list = self.json(&[&["get", kind, "--selector", selector], scope].concat())?;
         Ok(match list["items"].take() {
@@ -144,15 +145,16 @@ impl Kubectl {
     ///
     /// # Errors
     /// As [`text`](Self::text).
-    pub fn list_if_defined(&self, kind: &str, selector: &str) -> Result<Vec<Value>, String> {
-        self.list(kind, selector).or_else(|error| if is_undefined_kind(&error) { Ok(Vec::new()) } else { Err(error) })
+    pub fn list_if_defined(&self, kind: &str, selector: &str) -> Result<Vec<Value>, Failure> {
+        self.list(kind, selector)
+            .or_else(|error| if error.cause == Cause::UndefinedKind { Ok(Vec::new()) } else { Err(error) })
     }
 
     /// Runs a command whose output goes to the user.
     ///
     /// # Errors
     /// `kubectl` cannot be run.
-    pub fn pass(&self, arguments: &[&str]) -> Result<ExitCode, String> {
+    pub fn pass(&self, arguments: &[&str]) -> Result<ExitCode, Failure> {
         let status = self.command(arguments).status().map_err(cannot_run)?;
         Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
@@ -161,7 +163,7 @@ impl Kubectl {
     ///
     /// # Errors
     /// As [`text`](Self::text).
-    pub fn select(&self, kinds: &str, selector: &str) -> Result<Vec<Value>, String> {
+    pub fn select(&self, kinds: &str, selector: &str) -> Result<Vec<Value>, Failure> {
         let mut list = self.json(&["get", kinds, "--selector", selector])?;
         Ok(list["items"].as_array_mut().map(std::mem::take).unwrap_or_default())
     }
@@ -170,7 +172,7 @@ impl Kubectl {
     ///
     /// # Errors
     /// As [`text`](Self::text).
-    pub fn pods(&self, cluster: &str) -> Result<Vec<String>, String> {
+    pub fn pods(&self, cluster: &str) -> Result<Vec<String>, Failure> {
         let mut pods = self.select("pods", &pods_of(cluster))?;
         pods.sort_by_key(|pod| !is_ready(pod));
         Ok(pods.iter().map(|pod| name(pod).to_owned()).collect())
@@ -180,7 +182,7 @@ impl Kubectl {
     ///
     /// # Errors
     /// As [`text`](Self::text), or that the cluster has no pods there.
-    pub fn namespace_of(&self, cluster: &str) -> Result<String, String> {
+    pub fn namespace_of(&self, cluster: &str) -> Result<String, Failure> {
         let pods = self.select("pods", &pods_of(cluster))?;
         let namespace = pods.first().and_then(|pod| pod["metadata"]["namespace"].as_str());
         namespace.map(str::to_owned).ok_or_else(|| no_pods(cluster))
@@ -190,7 +192,7 @@ impl Kubectl {
     ///
     /// # Errors
     /// What it or `kubectl` reports.
-    pub fn in_pod(&self, pod: &str, arguments: &[&str], input: Option<&str>) -> Result<String, String> {
+    pub fn in_pod(&self, pod: &str, arguments: &[&str], input: Option<&str>) -> Result<String, Failure> {
         self.output(&exec_arguments(pod, input.is_some(), arguments), input)
     }
 
@@ -203,7 +205,7 @@ impl Kubectl {
     ///
     /// # Errors
     /// What it or `kubectl` reports.
-    pub fn copy(&self, pod: &str, arguments: &[&str], direction: Direction, file: &File) -> Result<String, String> {
+    pub fn copy(&self, pod: &str, arguments: &[&str], direction: Direction, file: &File) -> Result<String, Failure> {
         let mut command = self.command(&exec_arguments(pod, direction == Direction::Upload, arguments));
         // Both handles share one position, which is the progress.
         let shared = file.try_clone().map_err(cannot_run)?;
@@ -234,7 +236,7 @@ impl Kubectl {
     ///
     /// # Errors
     /// Why none of them answered.
-    pub fn in_node(&self, cluster: &str, arguments: &[&str]) -> Result<String, String> {
+    pub fn in_node(&self, cluster: &str, arguments: &[&str]) -> Result<String, Failure> {
         let arguments = arguments.iter().map(|word| (*word).to_owned()).collect();
         self.run_in_node(cluster, &NodeCommand { arguments, input: None, since: "0.2" })
     }
@@ -243,20 +245,20 @@ impl Kubectl {
     ///
     /// # Errors
     /// Why none of the pods answered.
-    pub fn run_in_node(&self, cluster: &str, command: &NodeCommand) -> Result<String, String> {
+    pub fn run_in_node(&self, cluster: &str, command: &NodeCommand) -> Result<String, Failure> {
         let NodeCommand { arguments, input, since } = command;
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
         let mut error = no_pods(cluster);
         for name in self.pods(cluster)? {
             match self.in_pod(&name, &arguments, input.as_deref()) {
                 Ok(text) => return Ok(text),
-                Err(why) if why.contains("unrecognized subcommand") => {
-                    return Err(format!("{cluster} runs a version without this command; it needs {since} or later"));
+                Err(why) if why.cause == Cause::UnknownCommand => {
+                    return Err(failure!("{cluster} runs a version without this command; it needs {since} or later"));
                 }
-                Err(why) if why.contains("container not found") || why.contains("does not have a host assigned") => {
-                    error = format!("pod {name} is not running; see: kubectl quorate check");
+                Err(why) if why.cause == Cause::PodNotRunning => {
+                    error = failure!("pod {name} is not running; see: kubectl quorate check");
                 }
-                Err(why) => error = format!("{name}: {why}"),
+                Err(why) => error = Failure { message: format!("{name}: {why}"), ..why },
             }
         }
         Err(error)
@@ -266,9 +268,12 @@ impl Kubectl {
     ///
     /// # Errors
     /// What it reports, or that there is no operator.
-    pub fn in_operator(&self, arguments: &[&str], input: &str) -> Result<String, String> {
+    pub fn in_operator(&self, arguments: &[&str], input: &str) -> Result<String, Failure> {
         let pods = self.anywhere().list("pods", OPERATORS)?;
-        let pod = pods.iter().find(|pod| is_ready(pod)).ok_or("no operator is running; see: kubectl quorate check")?;
+        let pod = pods
+            .iter()
+            .find(|pod| is_ready(pod))
+            .ok_or_else(|| failure!("no operator is running; see: kubectl quorate check"))?;
         let [namespace, name] =
             ["namespace", "name"].map(|field| pod["metadata"][field].as_str().unwrap_or_default().to_owned());
         let operator = self.in_namespace(&namespace);
@@ -304,22 +309,14 @@ fn exec_arguments<'a>(pod: &'a str, has_input: bool, arguments: &[&'a str]) -> V
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
-pub fn cannot_run(error: std::io::Error) -> String {
-    format!("cannot run kubectl: {error}")
+pub fn cannot_run(error: std::io::Error) -> Failure {
+    failure!("cannot run kubectl: {error}")
 }
 
-pub fn no_pods(cluster: &str) -> String {
-    format!("RateLimitCluster {cluster} {NO_PODS}; check its name, or name another namespace with -n")
-}
-
-/// Whether `kubectl` has failed because the user may not read pods, or run commands in them.
-pub fn are_pods_forbidden(error: &str) -> bool {
-    error.contains("is forbidden") && error.contains("resource \"pods")
-}
-
-/// Whether `kubectl` has failed because the definition of a kind is not installed.
-pub fn is_undefined_kind(error: &str) -> bool {
-    error.contains("doesn't have a resource type")
+pub fn no_pods(cluster: &str) -> Failure {
+    let remedy = "check its name, or name another namespace with -n";
+    let message = format!("RateLimitCluster {cluster} has no pods in this namespace; {remedy}");
+    Failure { cause: Cause::NoPods, message }
 }
 
 pub fn name(object: &Value) -> &str {

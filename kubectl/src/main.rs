@@ -11,6 +11,7 @@ mod backup_file;
 mod check;
 mod complete;
 mod explain;
+mod failure;
 mod hashed;
 mod kubectl;
 mod progress;
@@ -29,6 +30,7 @@ use clap::Parser as _;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
+use failure::{Cause, Failure, failure};
 use kubectl::{Kubectl, KubectlArgs, printable};
 use restore::RestoreArgs;
 
@@ -168,8 +170,8 @@ fn main() -> ExitCode {
     match run(&command, &Kubectl::new(&kubectl)) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("kubectl quorate: {}", printable(&error));
-            if error.contains("(NotFound): ratelimitclusters") {
+            eprintln!("kubectl quorate: {}", printable(&error.message));
+            if error.cause == Cause::NoCluster {
                 eprintln!("name its namespace with -n; see: kubectl get ratelimitclusters --all-namespaces");
             }
             if let Some(hint) = tenants::hint(&command, &error) {
@@ -180,7 +182,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
+fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, Failure> {
     match command {
         Command::Check { pre } => return Ok(check::run(kubectl, *pre)),
         Command::Status { cluster } => {
@@ -194,11 +196,11 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, String> {
         Command::Adjust(args) => return accounts::adjust(kubectl, args),
         Command::Events(args) => return accounts::events(kubectl, args),
         Command::Plan { file } => {
-            let file = file.to_str().ok_or("the file's name is not UTF-8")?;
+            let file = file.to_str().ok_or_else(|| failure!("the file's name is not UTF-8"))?;
             // The API server validates it and adds the defaults, but stores nothing.
             let changed = kubectl.json(&["apply", "--dry-run=server", "--filename", file])?;
             if changed["kind"] != "RateLimitCluster" {
-                return Err(format!("{file} must contain one RateLimitCluster, and nothing else"));
+                return Err(failure!("{file} must contain one RateLimitCluster, and nothing else"));
             }
             print!("{}", kubectl.in_operator(&["plan"], &changed.to_string())?);
         }
@@ -280,10 +282,10 @@ fn status(cluster: &Value) -> String {
 }
 
 /// Returns the pod that leads afterwards.
-fn transfer(kubectl: &Kubectl, cluster: &str, pod: Option<&str>) -> Result<String, String> {
-    let call = |arguments: &[&str]| -> Result<Value, String> {
+fn transfer(kubectl: &Kubectl, cluster: &str, pod: Option<&str>) -> Result<String, Failure> {
+    let call = |arguments: &[&str]| -> Result<Value, Failure> {
         let text = kubectl.in_node(cluster, &[&["call"], arguments].concat())?;
-        serde_json::from_str(&text).map_err(|error| format!("a node's response is not JSON: {error}"))
+        serde_json::from_str(&text).map_err(|error| failure!("a node's response is not JSON: {error}"))
     };
     let members = call(&["GET", "/v1/cluster"])?["members"].take();
     let members = || members.as_array().into_iter().flatten();
@@ -291,7 +293,7 @@ fn transfer(kubectl: &Kubectl, cluster: &str, pod: Option<&str>) -> Result<Strin
         None => json!({}),
         Some(pod) => {
             let member = members().find(|member| member["name"] == pod);
-            json!({"to": member.ok_or_else(|| format!("{pod} is not a member of {cluster}"))?["id"]})
+            json!({"to": member.ok_or_else(|| failure!("{pod} is not a member of {cluster}"))?["id"]})
         }
     };
     let leader = call(&["POST", "/v1/cluster/transfer-leader", &target.to_string()])?["leader"].take();

@@ -10,6 +10,7 @@ use quorate_crds::cluster::ANY_CLUSTER;
 use serde_json::Value;
 
 use crate::check;
+use crate::failure::{Failure, failure};
 use crate::kubectl::{Kubectl, MANAGED, OPERATORS, has_condition};
 
 /// Lines of each pod's log.
@@ -39,12 +40,12 @@ const OBJECTS: [(&str, &str); 14] = [
 ///
 /// # Errors
 /// The file exists or cannot be written. What cannot be read is noted in the report.
-pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), String> {
+pub fn write(kubectl: &Kubectl, output: &Path) -> Result<(), Failure> {
     let failed =
-        |error: std::io::Error| format!("cannot write {}: {error}; name another file with -o", output.display());
+        |error: std::io::Error| failure!("cannot write {}: {error}; name another file with -o", output.display());
     let mut file = File::create_new(output).map_err(failed)?;
     let mut missing = 0;
-    let mut section = |title: &str, text: Result<String, String>| {
+    let mut section = |title: &str, text: Result<String, Failure>| {
         missing += usize::from(text.is_err());
         let text = text.unwrap_or_else(|error| format!("not available: {error}"));
         write!(file, "===== {title}\n{}\n\n", text.trim_end()).map_err(failed)

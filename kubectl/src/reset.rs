@@ -2,7 +2,10 @@
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
-use crate::hashed::HashedArgs;
+use quorate_command_line::HashedArgs;
+
+use crate::failure::Failure;
+use crate::hashed;
 use crate::kubectl::{Kubectl, NodeCommand};
 
 #[derive(clap::Args, Clone, Debug)]
@@ -26,15 +29,15 @@ pub struct ResetArgs {
     format: String,
 }
 
-pub fn run(kubectl: &Kubectl, args: &ResetArgs) -> Result<(), String> {
+pub fn run(kubectl: &Kubectl, args: &ResetArgs) -> Result<(), Failure> {
     let mut arguments = vec!["reset".to_owned(), format!("--output={}", args.format)];
     arguments.extend(args.domain.iter().map(|domain| format!("--domain={domain}")));
     if let Some(policy) = &args.policy {
         let namespace = if policy.contains('/') { String::new() } else { kubectl.namespace_of(&args.cluster)? + "/" };
         arguments.push(format!("--policy={namespace}{policy}"));
     }
-    arguments.extend(args.secrets.arguments(&args.client));
-    let command = NodeCommand { arguments, input: args.secrets.input(&args.client)?, since: "0.6" };
+    arguments.extend(hashed::arguments(&args.secrets, &args.client));
+    let command = NodeCommand { arguments, input: hashed::input(&args.secrets, &args.client)?, since: "0.6" };
     print!("{}", kubectl.run_in_node(&args.cluster, &command)?);
     Ok(())
 }

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use quorate_api::http::{ErrorCode, ReceivedError};
 use serde_json::Value;
 
+use crate::failure::{Cause, Failure, failure};
 use crate::kubectl::Kubectl;
 
 /// The last entry in the log of a node.
@@ -26,20 +26,16 @@ pub enum NoPosition {
 }
 
 impl NoPosition {
-    fn of(error: &str) -> Self {
-        let line = error.lines().find(|line| !line.starts_with("waiting for")).unwrap_or_default().to_owned();
-        // Before 0.5 the command prints only the text of its node's error.
-        let received = error.lines().find_map(|line| ReceivedError::parse(line.as_bytes()));
-        let code = received.unwrap_or_else(|| ReceivedError::new(error, None)).code();
-        if error.contains("unrecognized subcommand") {
-            let remedy = "raise spec.version, and delete the pod if it is not replaced";
-            Self::Failed(format!("it runs a version before 0.3; {remedy}"))
-        } else if code == Some(ErrorCode::NoState) {
-            Self::Empty
-        } else if error.contains("command terminated with exit code") || error.contains("(Forbidden)") {
-            Self::Failed(line)
-        } else {
-            Self::Unreachable(line)
+    fn of(error: &Failure) -> Self {
+        let line = error.message.lines().find(|line| !line.starts_with("waiting for")).unwrap_or_default().to_owned();
+        match error.cause {
+            Cause::UnknownCommand => {
+                let remedy = "raise spec.version, and delete the pod if it is not replaced";
+                Self::Failed(format!("it runs a version before 0.3; {remedy}"))
+            }
+            Cause::NoState => Self::Empty,
+            Cause::ProgramFailed | Cause::UnknownFlag(_) | Cause::Forbidden { .. } => Self::Failed(line),
+            _ => Self::Unreachable(line),
         }
     }
 }
@@ -68,7 +64,7 @@ pub fn position(kubectl: &Kubectl, pod: &str, is_stale: bool) -> Result<Position
     }
 }
 
-pub fn survey(kubectl: &Kubectl, cluster: &str) -> Result<Survey, String> {
+pub fn survey(kubectl: &Kubectl, cluster: &str) -> Result<Survey, Failure> {
     let mut pods = kubectl.pods(cluster)?;
     pods.sort();
     Ok(pods.into_iter().map(|pod| (pod.clone(), position(kubectl, &pod, true))).collect())
@@ -78,17 +74,17 @@ pub fn survey(kubectl: &Kubectl, cluster: &str) -> Result<Survey, String> {
 ///
 /// # Errors
 /// No pod has data, or they have data of different clusters, whose logs cannot be compared.
-pub fn most_recent(survey: &Survey) -> Result<(&str, &Position), String> {
+pub fn most_recent(survey: &Survey) -> Result<(&str, &Position), Failure> {
     let mut survivors = survey.iter().filter_map(|(pod, position)| Some((pod.as_str(), position.as_ref().ok()?)));
     let Some(best) = survivors.clone().rev().max_by_key(|(_, position)| (position.term, position.index)) else {
-        return Err(format!(
+        return Err(failure!(
             "no pod that responds has data. Start a pod whose volume is left, or use a backup: kubectl quorate restore\n{}",
             describe(survey)
         ));
     };
     if survivors.any(|(_, position)| position.cluster != best.1.cluster) {
         let remedy = "Delete the claims and pods whose data is not needed";
-        return Err(format!("the pods have data of different clusters. {remedy}\n{}", describe(survey)));
+        return Err(failure!("the pods have data of different clusters. {remedy}\n{}", describe(survey)));
     }
     Ok(best)
 }
@@ -103,7 +99,7 @@ pub fn describe(survey: &Survey) -> String {
 }
 
 /// The pod from which `kubectl quorate backup` reads.
-pub fn source_of_backup(kubectl: &Kubectl, cluster: &str, is_stale: bool) -> Result<String, String> {
+pub fn source_of_backup(kubectl: &Kubectl, cluster: &str, is_stale: bool) -> Result<String, Failure> {
     kubectl.text(&["get", "ratelimitcluster", cluster])?;
     if is_stale {
         return most_recent(&survey(kubectl, cluster)?).map(|(pod, _)| pod.to_owned());
@@ -115,14 +111,14 @@ pub fn source_of_backup(kubectl: &Kubectl, cluster: &str, is_stale: bool) -> Res
             failure => failures.push((pod, failure)),
         }
     }
-    Err(format!("no pod of {cluster} has the current state; without a quorum use --stale\n{}", describe(&failures)))
+    Err(failure!("no pod of {cluster} has the current state; without a quorum use --stale\n{}", describe(&failures)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn best(positions: &[Option<(&str, u64, u64)>]) -> Result<String, String> {
+    fn best(positions: &[Option<(&str, u64, u64)>]) -> Result<String, Failure> {
         let pods = positions.iter().enumerate().map(|(ordinal, position)| {
             let position = position.map(|(cluster, term, index)| Position { cluster: cluster.to_owned(), term, index });
             (format!("edge-{ordinal}"), position.ok_or(NoPosition::Empty))
@@ -136,7 +132,8 @@ mod tests {
         let dead = "Error from server: error dialing backend: dial tcp 10.0.0.2:10250: connect: no route to host";
         let errors =
             [exited("this node has no state: it has not joined a cluster"), dead.to_owned(), exited("it is busy")];
-        let survey = errors.iter().map(|error| ("pod".to_owned(), Err(NoPosition::of(error)))).collect();
+        let survey =
+            errors.iter().map(|error| ("pod".to_owned(), Err(NoPosition::of(&Failure::of_kubectl(error))))).collect();
         assert_eq!(
             describe(&survey),
             format!(
@@ -149,7 +146,8 @@ mod tests {
     fn code_of_the_node_decides_over_its_text() {
         let exited = |text: &str, code: &str| {
             let json = serde_json::json!({"error": text, "code": code});
-            NoPosition::of(&format!("ratelimiter: {text}\n{json}\ncommand terminated with exit code 1"))
+            let printed = format!("ratelimiter: {text}\n{json}\ncommand terminated with exit code 1");
+            NoPosition::of(&Failure::of_kubectl(&printed))
         };
         assert_eq!(exited("any text", "no_state"), NoPosition::Empty);
         for code in ["not_ready", "of_a_later_release"] {
@@ -165,7 +163,7 @@ mod tests {
 
     #[test]
     fn no_survivor_and_survivors_of_two_clusters_are_errors() {
-        assert!(best(&[None]).unwrap_err().ends_with("edge-0: no data"));
-        assert!(best(&[Some(("a", 1, 1)), Some(("b", 2, 2))]).unwrap_err().contains("different clusters"));
+        assert!(best(&[None]).unwrap_err().message.ends_with("edge-0: no data"));
+        assert!(best(&[Some(("a", 1, 1)), Some(("b", 2, 2))]).unwrap_err().message.contains("different clusters"));
     }
 }

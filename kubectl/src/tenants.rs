@@ -1,10 +1,10 @@
 //! The way to a shared cluster for users who may not use its pods.
 
 use crate::Command;
-use crate::kubectl::{NO_PODS, are_pods_forbidden};
+use crate::failure::{Cause, Failure};
 
 /// What to do instead, if a command has failed because the user cannot reach the cluster's pods.
-pub fn hint(command: &Command, error: &str) -> Option<String> {
+pub fn hint(command: &Command, error: &Failure) -> Option<String> {
     let (words, role) = match command {
         Command::Explain(_) => ("explain CLIENT --domain DOMAIN", "read"),
         Command::Accounts(_) => ("accounts NAMESPACE/POLICY", "read"),
@@ -13,7 +13,7 @@ pub fn hint(command: &Command, error: &str) -> Option<String> {
         Command::Reset(_) => ("reset CLIENT --domain DOMAIN --policy NAMESPACE/POLICY", "reset"),
         _ => return None,
     };
-    (error.contains(NO_PODS) || are_pods_forbidden(error)).then(|| {
+    matches!(error.cause, Cause::NoPods | Cause::Forbidden { is_about_pods: true, .. }).then(|| {
         format!(
             "If another team runs the cluster, ask it for a token with the role {role} for your domain, and run:\n  \
              ratelimiter {words} --server CLUSTER.ITS-NAMESPACE:20001 --token-file FILE\n\
@@ -32,13 +32,13 @@ mod tests {
 
     #[test]
     fn user_without_pods_is_shown_the_way_with_a_token() {
-        let hint = |line: &str, error: &str| hint(&Cli::parse_from(line.split(' ')).command, error);
+        let hint = |line: &str, error: &Failure| hint(&Cli::parse_from(line.split(' ')).command, error);
         let list = "Error from server (Forbidden): pods is forbidden: User \"a\" cannot list resource \"pods\"";
         let exec = "pods \"edge-0\" is forbidden: User \"a\" cannot create resource \"pods/exec\"";
-        for error in [&no_pods("edge"), list, exec] {
+        for error in &[no_pods("edge"), Failure::of_kubectl(list), Failure::of_kubectl(exec)] {
             assert!(hint("quorate accounts edge teams", error).unwrap().contains("ratelimiter accounts"), "{error}");
             assert_eq!(hint("quorate transfer edge", error), None);
         }
-        assert_eq!(hint("quorate explain edge alice", "edge-0: no leader"), None);
+        assert_eq!(hint("quorate explain edge alice", &Failure::of_kubectl("edge-0: no leader")), None);
     }
 }

@@ -6,7 +6,8 @@
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::process::{ExitCode, Stdio};
 
-use crate::kubectl::{Kubectl, are_pods_forbidden, cannot_run, is_ready, name, no_pods, pods_of, printable};
+use crate::failure::{Cause, Failure, failure};
+use crate::kubectl::{Kubectl, cannot_run, is_ready, name, no_pods, pods_of, printable};
 
 /// The exit code of the program for an invalid command.
 const INVALID: u8 = 2;
@@ -33,7 +34,7 @@ impl Failed {
 
 impl Pod {
     /// A pod of the cluster: a ready one if there is any, and another than `failed` if possible.
-    pub fn find(kubectl: &Kubectl, cluster: &str, failed: Option<&str>) -> Result<Self, String> {
+    pub fn find(kubectl: &Kubectl, cluster: &str, failed: Option<&str>) -> Result<Self, Failure> {
         let pods = kubectl.select("pods", &pods_of(cluster))?;
         // Those after the failed one come first, so that all get their turn.
         let pod = pods.iter().min_by_key(|pod| (!is_ready(pod), Some(name(pod)) <= failed, name(pod)));
@@ -49,37 +50,38 @@ impl Pod {
         command: &str,
         arguments: &[String],
         out: &mut impl Write,
-    ) -> Result<Result<String, Failed>, String> {
+    ) -> Result<Result<String, Failed>, Failure> {
         let mut exec = kubectl.exec(&self.name);
         exec.args([command, "--end-mark"]).args(arguments).stdin(Stdio::null());
         let mut child = exec.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(cannot_run)?;
-        let (stdout, stderr) = child.stdout.take().zip(child.stderr.take()).ok_or("kubectl has no output")?;
+        let (stdout, stderr) =
+            child.stdout.take().zip(child.stderr.take()).ok_or_else(|| failure!("kubectl has no output"))?;
         let messages = std::thread::spawn(|| pass_messages(stderr));
         let copied = copy_until_mark(stdout, out);
         if copied.is_err() {
             let _ = child.kill();
         }
         let (status, (has_printed, mark)) = (child.wait().map_err(cannot_run)?, copied?);
-        let Messages { is_explained, is_unknown, unknown_flag, forbidden } = messages.join().unwrap_or_default();
-        if let Some(error) = forbidden {
-            return Err(error);
-        }
-        if is_unknown {
-            return Err(format!("{} runs a version without this command; it needs 0.4 or later", self.name));
-        }
-        if let Some(flag) = unknown_flag {
-            return Err(format!("{} runs a version without {flag}; upgrade the cluster, or leave it out", self.name));
-        }
-        Ok(mark.ok_or(Failed { has_printed, is_explained, is_invalid: status.code() == Some(INVALID.into()) }))
+        let Messages { is_explained, refusal } = messages.join().unwrap_or_default();
+        let is_invalid = status.code() == Some(INVALID.into());
+        let Some(refusal) = refusal else { return Ok(mark.ok_or(Failed { has_printed, is_explained, is_invalid })) };
+        let pod = &self.name;
+        Err(match &refusal.cause {
+            Cause::UnknownCommand => failure!("{pod} runs a version without this command; it needs 0.4 or later"),
+            Cause::UnknownFlag(flag) => {
+                failure!("{pod} runs a version without {flag}; upgrade the cluster, or leave it out")
+            }
+            _ => refusal,
+        })
     }
 }
 
-pub fn print(out: &mut impl Write, bytes: &[u8]) -> Result<(), String> {
-    out.write_all(bytes).and_then(|()| out.flush()).map_err(|error| format!("cannot write the output: {error}"))
+pub fn print(out: &mut impl Write, bytes: &[u8]) -> Result<(), Failure> {
+    out.write_all(bytes).and_then(|()| out.flush()).map_err(|error| failure!("cannot write the output: {error}"))
 }
 
 /// Returns whether there was any output, and the line of the mark if all of it has arrived.
-fn copy_until_mark(from: impl Read, out: &mut impl Write) -> Result<(bool, Option<String>), String> {
+fn copy_until_mark(from: impl Read, out: &mut impl Write) -> Result<(bool, Option<String>), Failure> {
     let (mut from, mut has_printed) = (BufReader::with_capacity(64 << 10, from), false);
     while let Ok(bytes @ [_, ..]) = from.fill_buf() {
         let mark = bytes.iter().position(|byte| *byte == 0);
@@ -98,29 +100,23 @@ fn copy_until_mark(from: impl Read, out: &mut impl Write) -> Result<(bool, Optio
 #[derive(Default)]
 struct Messages {
     is_explained: bool,
-    /// Whether the program lacks the command.
-    is_unknown: bool,
-    unknown_flag: Option<String>,
-    /// The error of `kubectl`, if the user may not run commands in the pod.
-    forbidden: Option<String>,
+    /// Why the command has not started: the program is too old, or the user may not run it.
+    refusal: Option<Failure>,
 }
 
 /// Passes on progress, warnings and errors.
 fn pass_messages(from: impl Read) -> Messages {
     let mut messages = Messages::default();
+    let mut is_usage = false;
     for line in BufReader::new(from).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
-        if are_pods_forbidden(&line) {
-            messages.forbidden = Some(line.into_owned());
-            continue;
-        }
+        let failure = Failure::of_kubectl(&line);
+        let is_too_old = matches!(failure.cause, Cause::UnknownCommand | Cause::UnknownFlag(_));
+        is_usage |= is_too_old;
         messages.is_explained |= line.starts_with("ratelimiter: ");
-        messages.is_unknown |= line.starts_with("error: unrecognized subcommand");
-        if let Some((flag, _)) = line.strip_prefix("error: unexpected argument '").and_then(|it| it.split_once('\'')) {
-            messages.unknown_flag = Some(flag.to_owned());
-        }
-        let is_usage = messages.is_unknown || messages.unknown_flag.is_some();
-        if !is_usage && !line.starts_with("command terminated with exit code") {
+        if is_too_old || matches!(failure.cause, Cause::Forbidden { is_about_pods: true, .. }) {
+            messages.refusal = Some(failure);
+        } else if !is_usage && !line.starts_with("command terminated with exit code") {
             eprintln!("{}", printable(&line));
         }
     }

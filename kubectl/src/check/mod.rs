@@ -15,7 +15,8 @@ use std::process::ExitCode;
 use quorate_crds::cluster::ANY_CLUSTER;
 use serde_json::Value;
 
-use crate::kubectl::{Kubectl, OPERATORS, is_undefined_kind};
+use crate::failure::Cause;
+use crate::kubectl::{Kubectl, OPERATORS};
 pub use finding::Finding;
 use rules::InstallationSnapshot;
 pub use rules::binding_problems;
@@ -71,7 +72,7 @@ pub fn findings(kubectl: &Kubectl, is_before_installation: bool) -> Vec<Finding>
 /// The objects of another project that the user may read. A route's Gateway is usually in another namespace.
 fn readable(kubectl: &Kubectl, kind: &str) -> Vec<Value> {
     match kubectl.anywhere().list(kind, "") {
-        Err(error) if kubectl.namespace().is_some() && !is_undefined_kind(&error) => kubectl.list(kind, ""),
+        Err(error) if kubectl.namespace().is_some() && error.cause != Cause::UndefinedKind => kubectl.list(kind, ""),
         listed => listed,
     }
     .unwrap_or_default()

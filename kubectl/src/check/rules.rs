@@ -12,7 +12,8 @@ use super::finding::{Finding, Level, name};
 use super::pods::pod;
 use super::surroundings::{memory, meshes, missing_requests, shared_nodes};
 use super::warnings::warnings;
-use crate::kubectl::{condition, has_condition, is_current, is_undefined_kind, printable};
+use crate::failure::{Cause, Failure};
+use crate::kubectl::{condition, has_condition, is_current, printable};
 
 /// The first minor version whose API server evaluates all rules of the resource definitions.
 const MINOR_MIN: u32 = 31;
@@ -39,7 +40,7 @@ pub struct InstallationSnapshot {
     pub pods: Option<Vec<Value>>,
     pub claims: Option<Vec<Value>>,
     /// The kinds that could not be read, each with the error of `kubectl`.
-    pub unreadable: Vec<(&'static str, String)>,
+    pub unreadable: Vec<(&'static str, Failure)>,
 }
 
 /// Whether Quorate can be installed.
@@ -94,17 +95,18 @@ pub fn installation(snapshot: &InstallationSnapshot) -> Vec<Finding> {
 
 fn unreadable(snapshot: &InstallationSnapshot) -> impl Iterator<Item = Finding> {
     snapshot.unreadable.iter().map(|(kind, error)| {
-        // Earlier lines are warnings and the log of retries.
-        let error = error.lines().last().unwrap_or_default();
-        let remedy = if is_undefined_kind(error) {
-            "install the chart".to_owned()
-        } else if !error.contains("(Forbidden)") {
-            "check the connection to Kubernetes, and try again".to_owned()
-        } else if error.contains("at the cluster scope") && NAMESPACED.contains(kind) {
-            format!("name your namespace with -n, or ask for the permission to list {kind} in all namespaces")
-        } else {
-            format!("ask for the permission to list {kind}, or let an administrator run this check")
+        let remedy = match error.cause {
+            Cause::UndefinedKind => "install the chart".to_owned(),
+            Cause::Forbidden { is_cluster_wide: true, .. } if NAMESPACED.contains(kind) => {
+                format!("name your namespace with -n, or ask for the permission to list {kind} in all namespaces")
+            }
+            Cause::Forbidden { .. } => {
+                format!("ask for the permission to list {kind}, or let an administrator run this check")
+            }
+            _ => "check the connection to Kubernetes, and try again".to_owned(),
         };
+        // Earlier lines are warnings and the log of retries.
+        let error = error.message.lines().last().unwrap_or_default();
         Finding { level: Level::Unknown, what: format!("{kind} were not checked: {error}"), remedy }
     })
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::failure::{Failure, failure};
 use crate::kubectl::{CLAIM_PREFIX, condition, has_condition, is_current, name, why_operator_holds};
 
 pub struct MemberSnapshot<'a> {
@@ -30,24 +31,24 @@ impl MemberSnapshot<'_> {
 
     /// The uid of the pod's claim, or why the replacement is refused. The operator checks again before each step. Refusing
     /// here leaves no request behind that would delete a volume much later.
-    pub fn claim_to_replace(&self) -> Result<&str, String> {
+    pub fn claim_to_replace(&self) -> Result<&str, Failure> {
         let pod = self.pod;
         let cluster = name(&self.cluster);
         let uid = self.claim_uid().ok_or_else(|| {
-            format!("{cluster} has no pod {pod} with a claim; see its members with: kubectl quorate status {cluster}")
+            failure!("{cluster} has no pod {pod} with a claim; see its members with: kubectl quorate status {cluster}")
         })?;
         if let Some(why) = why_operator_holds(&self.cluster) {
-            return Err(format!("the operator would not replace {pod}: {why}"));
+            return Err(failure!("the operator would not replace {pod}: {why}"));
         }
         if !has_condition(&self.cluster, "QuorumHealthy", "True") {
-            return Err(format!(
+            return Err(failure!(
                 "{pod} cannot be replaced, because {cluster} reports no quorum, and its volume may have the only copy of the \
                  data; see: kubectl quorate check"
             ));
         }
         // An older operator would stop managing the pods because of the unknown field.
         if self.cluster["status"]["observed"].is_null() {
-            return Err(format!(
+            return Err(failure!(
                 "the operator of {cluster} cannot replace members; upgrade it and its CRDs to 0.6 or later"
             ));
         }
@@ -57,7 +58,7 @@ impl MemberSnapshot<'_> {
         if self.cluster["spec"]["replicas"] != 1 && voters.into_iter().any(|voters| others <= voters / 2) {
             let down = self.members().find(|member| member["pod"] != pod && member["reachable"] != true);
             let down = down.and_then(|member| member["pod"].as_str()).unwrap_or("the pod that is not a member yet");
-            return Err(format!(
+            return Err(failure!(
                 "{pod} cannot be replaced, because the other members of {cluster} have no quorum without it; first repair or \
                  replace {down}"
             ));
@@ -135,7 +136,7 @@ mod tests {
             (with(json!({"type": "Progressing", "reason": "Paused", "message": "it is paused"})), "it is paused"),
         ] {
             let error = snapshot.claim_to_replace().unwrap_err();
-            assert!(error.contains(expected), "{error}");
+            assert!(error.message.contains(expected), "{error}");
         }
     }
 

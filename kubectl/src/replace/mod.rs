@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::failure::{Cause, Failure, failure};
 use crate::kubectl::{Kubectl, is_current, pods_of, printable, why_operator_holds};
 use crate::restore::duration;
 use member::MemberSnapshot;
@@ -30,7 +31,7 @@ pub struct ReplaceArgs {
     timeout: Duration,
 }
 
-pub fn run(kubectl: &Kubectl, args: &ReplaceArgs) -> Result<(), String> {
+pub fn run(kubectl: &Kubectl, args: &ReplaceArgs) -> Result<(), Failure> {
     let ReplaceArgs { cluster, pod, .. } = args;
     let before = read(kubectl, args)?;
     let uid = before.claim_to_replace()?;
@@ -44,13 +45,14 @@ pub fn run(kubectl: &Kubectl, args: &ReplaceArgs) -> Result<(), String> {
         return Ok(());
     }
     let after = wait(kubectl, args, |now| now.is_replaced(uid) || now.is_withdrawn(uid)).map_err(|error| {
-        format!(
+        let message = format!(
             "{pod} is not replaced yet: {error}\nThe request stays in spec.replaceMembers; watch it with: kubectl quorate \
              status {cluster}"
-        )
+        );
+        Failure { message, ..error }
     })?;
     if after.is_withdrawn(uid) {
-        return Err(format!(
+        return Err(failure!(
             "{pod} is not replaced, because somebody has removed the request from spec.replaceMembers; if Git manages that \
              list, add {{pod: {pod}, claimUID: {uid}}} there"
         ));
@@ -58,7 +60,7 @@ pub fn run(kubectl: &Kubectl, args: &ReplaceArgs) -> Result<(), String> {
     // An operator that does not know the field would leave the cluster alone after a rollback.
     let removed = set_request(kubectl, args, &after, None).and_then(|()| wait(kubectl, args, |_| true));
     if let Err(error) = removed {
-        eprintln!("note: the finished request may still be in spec.replaceMembers: {}", printable(&error));
+        eprintln!("note: the finished request may still be in spec.replaceMembers: {}", printable(&error.message));
     }
     let ready = after.cluster["status"]["ready"].as_str().unwrap_or_default();
     println!("replaced {pod}; healthy voters: {}", printable(ready));
@@ -66,7 +68,7 @@ pub fn run(kubectl: &Kubectl, args: &ReplaceArgs) -> Result<(), String> {
 }
 
 /// Reads the status last, so that it has the operation that has changed the claim.
-fn read<'a>(kubectl: &Kubectl, args: &'a ReplaceArgs) -> Result<MemberSnapshot<'a>, String> {
+fn read<'a>(kubectl: &Kubectl, args: &'a ReplaceArgs) -> Result<MemberSnapshot<'a>, Failure> {
     let claims = kubectl.select("persistentvolumeclaims", &pods_of(&args.cluster))?;
     let cluster = kubectl.json(&["get", "ratelimitcluster", &args.cluster])?;
     Ok(MemberSnapshot { pod: &args.pod, cluster, claims })
@@ -78,7 +80,7 @@ fn set_request(
     args: &ReplaceArgs,
     seen: &MemberSnapshot<'_>,
     uid: Option<&str>,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     let field = "/spec/replaceMembers";
     let requests = seen.requests_with(uid);
     let change = if requests.is_empty() {
@@ -93,8 +95,8 @@ fn set_request(
     match kubectl.text(&["patch", "ratelimitcluster", cluster, FIELD_MANAGER, "--type=json", "--patch", &patch]) {
         Ok(_) => Ok(()),
         // The API server does not say that it was the test that failed.
-        Err(error) if error.contains("rejected our request") => {
-            Err(format!("somebody else has just changed {cluster}; run the command again"))
+        Err(error) if error.cause == Cause::Rejected => {
+            Err(failure!("somebody else has just changed {cluster}; run the command again"))
         }
         Err(error) => Err(error),
     }
@@ -105,7 +107,7 @@ fn wait<'a>(
     kubectl: &Kubectl,
     args: &'a ReplaceArgs,
     is_done: impl Fn(&MemberSnapshot<'_>) -> bool,
-) -> Result<MemberSnapshot<'a>, String> {
+) -> Result<MemberSnapshot<'a>, Failure> {
     let started = Instant::now();
     loop {
         let now = read(kubectl, args)?;
@@ -113,11 +115,11 @@ fn wait<'a>(
             return Ok(now);
         }
         if let Some(why) = why_operator_holds(&now.cluster) {
-            return Err(why.to_owned());
+            return Err(failure!("{why}"));
         }
         let waits_for = printable(&now.waits_for());
         if started.elapsed() >= args.timeout {
-            return Err(format!("timed out waiting for {waits_for}"));
+            return Err(failure!("timed out waiting for {waits_for}"));
         }
         kubectl.pause(&waits_for);
     }

@@ -8,6 +8,7 @@
 mod steps;
 
 use std::io::{IsTerminal as _, stdin};
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,7 @@ use quorate_crds::cluster_backup::{RESTORE_ANNOTATION, RestorePhase, RestoreRequ
 use serde_json::{Value, json};
 
 use crate::backup_file::{self, fingerprint};
+use crate::failure::{Failure, failure};
 use crate::kubectl::{Direction, Kubectl, has_condition, name, printable, why_operator_holds};
 use crate::survivors::{self, NoPosition, Survey};
 use steps::{ClusterSnapshot, Step, if_machine_is_dead};
@@ -47,7 +49,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_nanos(duration.as_nanos()))
 }
 
-pub fn recover(kubectl: &Kubectl, cluster: &str, output: Option<&Path>, args: &RestoreArgs) -> Result<(), String> {
+pub fn recover(kubectl: &Kubectl, cluster: &str, output: Option<&Path>, args: &RestoreArgs) -> Result<(), Failure> {
     let restore = Restore { kubectl, cluster, args };
     let snapshot = ClusterSnapshot::read(kubectl, cluster)?;
     if let Some(request) = snapshot.request() {
@@ -63,7 +65,7 @@ pub fn recover(kubectl: &Kubectl, cluster: &str, output: Option<&Path>, args: &R
         return Ok(());
     }
     if has_condition(&snapshot.cluster, "QuorumHealthy", "True") {
-        return Err("no pod reaches a leader, but the operator reports a quorum; see: kubectl quorate check".to_owned());
+        return Err(failure!("no pod reaches a leader, but the operator reports a quorum; see: kubectl quorate check"));
     }
     let id = position.cluster.replace(|c: char| !c.is_ascii_alphanumeric(), "");
     let file =
@@ -84,7 +86,7 @@ pub fn recover(kubectl: &Kubectl, cluster: &str, output: Option<&Path>, args: &R
     restore.begin(RestorePhase::Stop, &file, saved.fingerprint, &volumes)
 }
 
-pub fn restore(kubectl: &Kubectl, cluster: &str, file: &Path, args: &RestoreArgs) -> Result<(), String> {
+pub fn restore(kubectl: &Kubectl, cluster: &str, file: &Path, args: &RestoreArgs) -> Result<(), Failure> {
     let restore = Restore { kubectl, cluster, args };
     let snapshot = ClusterSnapshot::read(kubectl, cluster)?;
     let given = fingerprint(file)?;
@@ -95,7 +97,7 @@ pub fn restore(kubectl: &Kubectl, cluster: &str, file: &Path, args: &RestoreArgs
     let survey = survivors::survey(kubectl, cluster)?;
     let pod = snapshot.started_pods().find(|pod| responds(pod, &survey)).ok_or_else(|| {
         let namespace = snapshot.cluster["metadata"]["namespace"].as_str().unwrap_or_default();
-        format!(
+        failure!(
             "{cluster} has no running pod that could verify the backup; see: kubectl quorate status {cluster}\n\
              If a pod's volume is lost for good, give it a new one, and run this command again once the pod runs:\n\
              kubectl delete pvc -n {namespace} data-POD --wait=false && kubectl delete pod -n {namespace} POD --force"
@@ -149,7 +151,7 @@ impl Restore<'_> {
     }
 
     /// Shows the plan, checks that it can be completed, and asks.
-    fn confirm(&self, snapshot: &ClusterSnapshot, source: &str, volumes: &[Volume], loss: &str) -> Result<(), String> {
+    fn confirm(&self, snapshot: &ClusterSnapshot, source: &str, volumes: &[Volume], loss: &str) -> Result<(), Failure> {
         let cluster = self.cluster;
         let volumes: Vec<_> = volumes.iter().map(|it| format!("{} ({})", it.name, it.claim)).collect();
         let kept = if volumes.is_empty() {
@@ -165,33 +167,33 @@ impl Restore<'_> {
             snapshot.cluster["spec"]["replicas"]
         );
         if let Some(why) = why_operator_holds(&snapshot.cluster) {
-            return Err(format!("the operator would not stop the pods: {why}"));
+            return Err(failure!("the operator would not stop the pods: {why}"));
         }
         for kind in ["persistentvolumeclaims", "configmaps"] {
             let allowed = self.kubectl.text(&["auth", "can-i", "delete", kind]);
-            allowed.map_err(|_| format!("you need the permission to delete {kind} in the namespace of {cluster}"))?;
+            allowed.map_err(|_| failure!("you need the permission to delete {kind} in the namespace of {cluster}"))?;
         }
         if self.args.yes {
             return Ok(());
         }
         if !stdin().is_terminal() {
-            return Err("nothing was changed; confirm the plan with --yes".to_owned());
+            return Err(failure!("nothing was changed; confirm the plan with --yes"));
         }
         eprint!("Type the name of the cluster to continue: ");
         let mut answer = String::new();
-        stdin().read_line(&mut answer).map_err(|error| format!("cannot read the answer: {error}"))?;
-        if answer.trim() == cluster { Ok(()) } else { Err("nothing was changed".to_owned()) }
+        stdin().read_line(&mut answer).map_err(|error| failure!("cannot read the answer: {error}"))?;
+        if answer.trim() == cluster { Ok(()) } else { Err(failure!("nothing was changed")) }
     }
 
-    fn begin(&self, phase: RestorePhase, file: &Path, fingerprint: String, volumes: &[Volume]) -> Result<(), String> {
+    fn begin(&self, phase: RestorePhase, file: &Path, fingerprint: String, volumes: &[Volume]) -> Result<(), Failure> {
         for Volume { name, claim } in volumes {
             let metadata = json!({"annotations": {KEPT_ANNOTATION: claim}});
             let patch = json!({"metadata": metadata, "spec": {"persistentVolumeReclaimPolicy": "Retain"}}).to_string();
             self.kubectl.text(&["patch", "persistentvolume", name, "--type=merge", "--patch", &patch]).map_err(|error| {
-                format!("cannot keep volume {name}: {error}\nNothing was deleted. With --discard-volumes only the file is kept.")
+                failure!("cannot keep volume {name}: {error}\nNothing was deleted. With --discard-volumes only the file is kept.")
             })?;
         }
-        let file = std::path::absolute(file).map_err(|error| format!("{}: {error}", file.display()))?;
+        let file = std::path::absolute(file).map_err(|error| failure!("{}: {error}", file.display()))?;
         let volumes = volumes.iter().map(|volume| volume.name.clone()).collect();
         let request = RestoreRequest { phase, file: file.display().to_string(), fingerprint, volumes };
         self.annotate(Some(&request))?;
@@ -199,11 +201,11 @@ impl Restore<'_> {
     }
 
     /// The user has confirmed the plan before. `file` replaces the recorded path.
-    fn resume(&self, snapshot: &ClusterSnapshot, request: RestoreRequest, file: Option<&Path>) -> Result<(), String> {
+    fn resume(&self, snapshot: &ClusterSnapshot, request: RestoreRequest, file: Option<&Path>) -> Result<(), Failure> {
         let file = file.map_or_else(|| PathBuf::from(&request.file), Path::to_owned);
         let is_needed = snapshot.next_step(request.phase, false) != Step::Finish;
         if is_needed && fingerprint(&file).ok().as_ref() != Some(&request.fingerprint) {
-            return Err(format!(
+            return Err(failure!(
                 "a restore of {} is in progress, but {} is missing or is another file. Continue with the original: \
                  kubectl quorate restore {} -f FILE",
                 request.file,
@@ -215,17 +217,17 @@ impl Restore<'_> {
         self.complete(request, &file)
     }
 
-    fn complete(&self, mut request: RestoreRequest, file: &Path) -> Result<(), String> {
+    fn complete(&self, mut request: RestoreRequest, file: &Path) -> Result<(), Failure> {
         let (kubectl, cluster) = (self.kubectl, self.cluster);
         let mut is_sent = false;
         loop {
             let (step, snapshot) = self.wait_until(|snapshot| match snapshot.next_step(request.phase, is_sent) {
-                Step::Wait(what) => Err(what),
-                step => Ok(step),
+                Step::Wait(what) => Continue(what),
+                step => Break(step),
             })?;
             // For example, the command runs twice. These claims may be those of the new cluster.
             if snapshot.request().as_ref() != Some(&request) {
-                return Err(format!("somebody else has continued or cancelled the restore of {cluster}"));
+                return Err(failure!("somebody else has continued or cancelled the restore of {cluster}"));
             }
             match step {
                 Step::Wait(_) => {}
@@ -255,41 +257,41 @@ impl Restore<'_> {
         }
         self.wait_until(|snapshot| {
             let is_ready = has_condition(&snapshot.cluster, "Ready", "True");
-            is_ready.then_some(()).ok_or_else(|| "the restored cluster to become ready".to_owned())
+            if is_ready { Break(()) } else { Continue("the restored cluster to become ready".to_owned()) }
         })?;
         println!("{cluster} is restored and decides again");
         Ok(())
     }
 
-    fn send(&self, pod: &str, file: &Path, snapshot: &ClusterSnapshot) -> Result<(), String> {
+    fn send(&self, pod: &str, file: &Path, snapshot: &ClusterSnapshot) -> Result<(), Failure> {
         println!("sending the backup to {pod}");
         let members = format!("--members={}", snapshot.cluster["spec"]["replicas"]);
         let pause = self.args.lock_pause.map(|pause| format!("--lock-pause={}ms", pause.as_millis()));
         let arguments: Vec<_> = ["restore", "-", &members].into_iter().chain(pause.as_deref()).collect();
         let sent = self.kubectl.copy(pod, &arguments, Direction::Upload, &backup_file::open(file)?);
-        sent.map(drop).map_err(|error| format!("{pod} was not restored: {error}\nRun the command again to continue."))
+        sent.map(drop).map_err(|error| failure!("{pod} was not restored: {error}\nRun the command again to continue."))
     }
 
-    fn annotate(&self, request: Option<&RestoreRequest>) -> Result<(), String> {
+    fn annotate(&self, request: Option<&RestoreRequest>) -> Result<(), Failure> {
         let text = request.map(|request| json!(request).to_string());
         let patch = json!({"metadata": {"annotations": {RESTORE_ANNOTATION: text}}}).to_string();
         let arguments = ["patch", "ratelimitcluster", self.cluster, "--type=merge", FIELD_MANAGER, "--patch", &patch];
         self.kubectl.text(&arguments).map(drop)
     }
 
-    /// The error of `probe` is what it waits for.
+    /// `probe` continues with what it waits for.
     fn wait_until<T>(
         &self,
-        probe: impl Fn(&ClusterSnapshot) -> Result<T, String>,
-    ) -> Result<(T, ClusterSnapshot), String> {
+        probe: impl Fn(&ClusterSnapshot) -> ControlFlow<T, String>,
+    ) -> Result<(T, ClusterSnapshot), Failure> {
         let started = Instant::now();
         loop {
             let snapshot = ClusterSnapshot::read(self.kubectl, self.cluster)?;
             match probe(&snapshot) {
-                Ok(found) => return Ok((found, snapshot)),
-                Err(what) if started.elapsed() < self.args.timeout => self.kubectl.pause(&what),
-                Err(what) => {
-                    return Err(format!(
+                Break(found) => return Ok((found, snapshot)),
+                Continue(what) if started.elapsed() < self.args.timeout => self.kubectl.pause(&what),
+                Continue(what) => {
+                    return Err(failure!(
                         "timed out waiting for {what}. The operator reports: {}\nThe restore is not cancelled. Fix the \
                          cause, and run the command again; see docs/guides/backup.md.",
                         snapshot.progressing("message")

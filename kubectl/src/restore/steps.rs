@@ -6,6 +6,7 @@ use quorate_crds::Reason;
 use quorate_crds::cluster_backup::{RESTORE_ANNOTATION, RestorePhase, RestoreRequest};
 use serde_json::Value;
 
+use crate::failure::Failure;
 use crate::kubectl::{Kubectl, condition, is_terminating, name, pods_of};
 
 /// A `RateLimitCluster`, and its `StatefulSet`, pods, claims and bootstrap record.
@@ -28,7 +29,7 @@ pub enum Step {
 }
 
 impl ClusterSnapshot {
-    pub fn read(kubectl: &Kubectl, cluster: &str) -> Result<Self, String> {
+    pub fn read(kubectl: &Kubectl, cluster: &str) -> Result<Self, Failure> {
         Ok(Self {
             cluster: kubectl.json(&["get", "ratelimitcluster", cluster])?,
             objects: kubectl.select("statefulsets,pods,persistentvolumeclaims,configmaps", &pods_of(cluster))?,

@@ -73,6 +73,37 @@ pub(super) struct Server {
     names: String,
 }
 
+/// Why a call to a node has no result. The texts of the node are escaped.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CallError {
+    #[error("{}", reason(.0))]
+    NoResponse(#[from] Error),
+    #[error("{status}: {text}")]
+    Status { status: StatusCode, text: String },
+    #[error("{server} is not ready: {text}")]
+    NotReady { server: String, text: String },
+    #[error("{server} is not a Quorate node of this version: {error}")]
+    Unreadable { server: String, error: serde_json::Error },
+    #[error("a QuotaOverride needs the admin port of a node of version 0.3, and {0} has no such route")]
+    NoOverrideRoute(String),
+}
+
+impl CallError {
+    pub(super) fn of_response(status: StatusCode, body: &[u8]) -> Self {
+        let text = match ReceivedError::parse(body) {
+            Some(received) => escaped(&received.error),
+            None => escaped(String::from_utf8_lossy(&body[..body.len().min(500)]).trim()),
+        };
+        Self::Status { status, text }
+    }
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        Self::of(error)
+    }
+}
+
 enum Address {
     /// `host:port`
     Plain(String),
@@ -113,13 +144,12 @@ impl ServerArgs {
         }
         let has_tls = addresses.iter().any(|address| matches!(address, Address::Tls(_)));
         let [ca, cert, key] = [&self.ca, &self.cert, &self.key].map(|path| path.as_deref().filter(|_| has_tls));
-        let invalid = |error| Failure::Invalid(vec![error]);
-        let files = CredentialFiles::read([self.token_file.as_deref(), ca, cert, key]).map_err(invalid)?;
+        let files = CredentialFiles::read([self.token_file.as_deref(), ca, cert, key])?;
         let builder = Client::builder().credentials(move || files.current());
         let server = Server::of(&addresses, self.server_name.iter().fold(builder, ClientBuilder::server_name));
         match &server.client {
             Ok(_) => Ok(server),
-            Err(error) => Err(invalid(format!("--server: {error}"))),
+            Err(error) => Err(Failure::Invalid(vec![format!("--server: {error}")])),
         }
     }
 
@@ -195,23 +225,23 @@ impl Server {
         Self::of(&[Address::Unix(admin_socket::path(data_dir))], Client::builder())
     }
 
-    pub(super) fn into_client(self) -> Result<Client, String> {
-        self.client.map_err(|error| reason(&error))
+    pub(super) fn into_client(self) -> Result<Client, CallError> {
+        Ok(self.client?)
     }
 
     /// Reads `path`, and returns the status and the body.
     ///
     /// # Errors
     /// No server can be reached, or the connection broke. The message says so for each server.
-    pub(super) async fn get(&self, path: &str) -> Result<(StatusCode, Bytes), String> {
+    pub(super) async fn get(&self, path: &str) -> Result<(StatusCode, Bytes), CallError> {
         self.ask(Method::GET, path, Bytes::new()).await
     }
 
     /// Finds a node that is ready, to which the next request then goes first.
-    pub(super) async fn find_ready(&self) -> Result<(), String> {
+    pub(super) async fn find_ready(&self) -> Result<(), CallError> {
         match self.send(Call::new(Method::GET, "/ready").repeatable(true)).await? {
             (status, body) if status.is_server_error() => {
-                Err(format!("{self} is not ready: {}", error_text(status, &body)))
+                Err(CallError::NotReady { server: self.to_string(), text: error_text(status, &body) })
             }
             _ => Ok(()),
         }
@@ -219,7 +249,7 @@ impl Server {
 
     /// Sends a request that changes nothing, to one server after the other until one answers. The result is as for
     /// [`get`](Self::get).
-    pub(super) async fn ask(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), String> {
+    pub(super) async fn ask(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), CallError> {
         self.send(request(method, path, body).repeatable(true)).await
     }
 
@@ -234,7 +264,7 @@ impl Server {
     }
 
     /// Sends a change as JSON that has the same result if it arrives twice. The result is as for [`get`](Self::get).
-    pub(super) async fn post(&self, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), String> {
+    pub(super) async fn post(&self, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), CallError> {
         let timeout = CHANGE_TIMEOUT + travel_time(body.len());
         self.send(request(Method::POST, path, body).repeatable(true).deadline(timeout)).await
     }
@@ -246,7 +276,7 @@ impl Server {
         path: &str,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<(StatusCode, Bytes), String> {
+    ) -> Result<(StatusCode, Bytes), CallError> {
         let is_repeatable = method.is_safe() || method == Method::PUT;
         self.send(request(method, path, body).repeatable(is_repeatable).deadline(timeout)).await
     }
@@ -257,8 +287,8 @@ impl Server {
         self.client.as_ref().map_err(Error::clone)?.with_error_codes().download(&call).await
     }
 
-    async fn send(&self, call: Call) -> Result<(StatusCode, Bytes), String> {
-        let response = self.client.as_ref().map_err(reason)?.send(&call).await.map_err(|error| reason(&error))?;
+    async fn send(&self, call: Call) -> Result<(StatusCode, Bytes), CallError> {
+        let response = self.client.as_ref().map_err(Error::clone)?.send(&call).await?;
         Ok((response.status(), response.into_body()))
     }
 }
@@ -279,17 +309,17 @@ pub(super) fn reason(error: &Error) -> String {
 
 /// The value in a node's response, or the node's error message.
 pub(super) fn read<T: DeserializeOwned>(server: &Server, (status, body): (StatusCode, Bytes)) -> Result<T, Failure> {
-    value(server, status, &body).map_err(Failure::Failed)
+    Ok(value(server, status, &body)?)
 }
 
 /// Like [`read`], for a caller that continues after an error.
-pub(super) fn value<T: DeserializeOwned>(server: &Server, status: StatusCode, body: &[u8]) -> Result<T, String> {
-    if status.is_success() { parse(server, body) } else { Err(error_text(status, body)) }
+pub(super) fn value<T: DeserializeOwned>(server: &Server, status: StatusCode, body: &[u8]) -> Result<T, CallError> {
+    if status.is_success() { parse(server, body) } else { Err(CallError::of_response(status, body)) }
 }
 
 /// The value in the body of a node's response.
-pub(super) fn parse<T: DeserializeOwned>(server: &Server, body: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(body).map_err(|error| format!("{server} is not a Quorate node of this version: {error}"))
+pub(super) fn parse<T: DeserializeOwned>(server: &Server, body: &[u8]) -> Result<T, CallError> {
+    serde_json::from_slice(body).map_err(|error| CallError::Unreadable { server: server.to_string(), error })
 }
 
 /// Whether this body of a response says that the node is too old for a field of the request.
@@ -298,10 +328,7 @@ pub(super) fn is_too_old_for(body: &[u8], field: &str) -> bool {
 }
 
 pub(super) fn error_text(status: StatusCode, body: &[u8]) -> String {
-    match ReceivedError::parse(body) {
-        Some(received) => format!("{status}: {}", escaped(&received.error)),
-        None => format!("{status}: {}", escaped(String::from_utf8_lossy(&body[..body.len().min(500)]).trim())),
-    }
+    CallError::of_response(status, body).to_string()
 }
 
 #[cfg(test)]

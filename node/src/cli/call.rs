@@ -30,8 +30,7 @@ pub(super) async fn run(args: &CallArgs) -> Result<(), Failure> {
         return Err(Failure::Invalid(vec!["this command prints only text; use `ratelimiter backup FILE`".to_owned()]));
     }
     let server = args.server.server(ADMIN_PORT)?;
-    let called = server.call(args.method.clone(), &args.path, args.body.clone().into(), CHANGE_TIMEOUT).await;
-    let (status, body) = called.map_err(Failure::Failed)?;
+    let (status, body) = server.call(args.method.clone(), &args.path, args.body.clone().into(), CHANGE_TIMEOUT).await?;
     if !status.is_success() {
         return Err(Failure::Failed(error_text(status, &body)));
     }

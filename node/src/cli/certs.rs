@@ -45,7 +45,7 @@ impl CertsArgs {
 }
 
 pub(super) fn run(args: &CertsArgs) -> Result<(), Failure> {
-    let failed = |error: io::Error| Failure::Failed(format!("cannot create {}: {error}", args.dir.display()));
+    let failed = |error: io::Error| failure!("cannot create {}: {error}", args.dir.display());
     create(args).map_err(failed)?;
     let folder = std::path::absolute(&args.dir).unwrap_or_else(|_| args.dir.clone());
     let dir = folder.display();

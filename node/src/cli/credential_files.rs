@@ -10,6 +10,8 @@ use quorate_client::Credentials;
 use quorate_node_network::security::client_config;
 use rustls::ClientConfig;
 
+use super::Failure;
+
 pub(super) struct CredentialFiles(Mutex<Files>);
 
 struct Files {
@@ -31,11 +33,14 @@ impl CredentialFiles {
     ///
     /// # Errors
     /// Which file is missing or invalid.
-    pub(super) fn read(paths: [Option<&Path>; 4]) -> Result<Self, String> {
+    pub(super) fn read(paths: [Option<&Path>; 4]) -> Result<Self, Failure> {
         let [token, ca, cert, key] = paths.map(|path| path.map(TextFile::read).transpose());
         let mut files = Files { token: token?, ca: ca?, cert: cert?, key: key?, tls: None };
         if let Some(token) = files.token.as_ref().filter(|token| lines(&token.text).count() > 1) {
-            return Err(format!("{}: has several lines; write only the token into it", token.path.display()));
+            return Err(Failure::invalid(format!(
+                "{}: has several lines; write only the token into it",
+                token.path.display()
+            )));
         }
         files.tls = files.tls_config()?;
         Ok(Self(Mutex::new(files)))
@@ -63,15 +68,15 @@ impl CredentialFiles {
 }
 
 impl Files {
-    fn tls_config(&self) -> Result<Option<Arc<ClientConfig>>, String> {
+    fn tls_config(&self) -> Result<Option<Arc<ClientConfig>>, Failure> {
         let pair = self.cert.as_ref().zip(self.key.as_ref()).map(|(cert, key)| (cert.text.clone(), key.text.clone()));
-        self.ca.as_ref().map(|ca| client_config(&ca.text, pair)).transpose().map_err(|error| error.to_string())
+        self.ca.as_ref().map(|ca| client_config(&ca.text, pair)).transpose().map_err(Failure::invalid)
     }
 }
 
 impl TextFile {
-    fn read(path: &Path) -> Result<Self, String> {
-        let text = read_credentials(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    fn read(path: &Path) -> Result<Self, Failure> {
+        let text = read_credentials(path).map_err(|error| Failure::invalid(format!("{}: {error}", path.display())))?;
         Ok(Self { path: path.to_owned(), text })
     }
 

@@ -8,16 +8,15 @@ use axum::http::Method;
 use quorate_api::http::{CheckBody, CostsBody, Entry};
 use quorate_api::spec::DEFAULT_DOMAIN;
 use quorate_api::usage::{AppliedPolicy, ExplainAnswer, ExplainedLimit};
+use quorate_command_line::{HashedArgs, LineFormat};
 use quorate_limits::{Algorithm, PolicyName};
 
-use super::accounts::LineFormat;
 use super::accounts::hints::remembered_keys;
 use super::admin_client::{ServerArgs, read};
 use super::columns::columns;
-use super::hashed::HashedArgs;
 use super::output::{escaped, print_body};
 use super::status::DATA_PORT;
-use super::{Failure, client_name, parse_name};
+use super::{Failure, client_name, hashed, parse_name};
 
 mod binding;
 
@@ -68,7 +67,7 @@ fn costs(given: &[(String, u64)]) -> Result<CostsBody, Failure> {
 
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     let server = args.server.server(DATA_PORT)?;
-    let entries = args.secrets.entries(&args.client)?;
+    let entries = hashed::entries(&args.secrets, &args.client)?;
     let costs = costs(&args.cost)?;
     let route = args.route.as_ref().map(|name| ("route", name));
     if let Some(wanted) = route.or(args.binding.as_ref().map(|name| ("binding", name))) {
@@ -83,7 +82,7 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     let check = CheckBody { hits: args.hits, costs, ..CheckBody::new(args.domain.clone(), vec![entries.clone()]) };
     let body = serde_json::to_vec(&check).map_err(Failure::of)?;
     let answer = server.with_progress(server.ask(Method::POST, "/v1/explain", body.into())).await;
-    let mut answer: ExplainAnswer = read(&server, answer.map_err(Failure::Failed)?)?;
+    let mut answer: ExplainAnswer = read(&server, answer?)?;
     for policy in &mut answer.policies {
         let remembered = remembered_keys(&server, policy, &entries).await;
         policy.warnings.extend(remembered);

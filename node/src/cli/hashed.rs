@@ -1,50 +1,39 @@
 //! The flag `--hashed` of `explain` and `reset`, for clients that are counted by the hash of a secret.
 
-#![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
-
 use quorate_api::http::Entry;
 use quorate_api::text::{decode_lossy, read_bounded};
 use quorate_client::hashed_key;
+use quorate_command_line::HashedArgs;
 
 use super::{Failure, client_entries};
 
 const INPUT_BYTES_MAX: usize = 64 << 10;
 
-#[derive(clap::Args, Clone, Debug)]
-pub struct HashedArgs {
-    /// The value is a secret: send its hash, as the libraries do for hashed keys. Of several entries, name those to hash,
-    /// as in --hashed=api_key. With this flag, the client - reads the entries from the standard input, one a line
-    #[arg(long, value_name = "KEY", num_args = 0..=1, require_equals = true, value_delimiter = ',')]
-    pub hashed: Option<Vec<String>>,
-}
-
-impl HashedArgs {
-    /// Parses the arguments `CLIENT|KEY=VALUE`, and hashes the secrets among them.
-    pub(super) fn entries(&self, arguments: &[String]) -> Result<Vec<Entry>, Failure> {
-        let Some(keys) = &self.hashed else { return client_entries(arguments) };
-        let mut entries = if arguments == ["-"] { client_entries(&input_lines()?) } else { client_entries(arguments) }?;
-        // No message repeats an argument, which may be the secret.
-        let invalid = |text: &str| Err(Failure::Invalid(vec![format!("--hashed: {text}")]));
-        if keys.is_empty() && entries.len() != 1 {
-            return invalid("give one entry, or name the key whose value is the secret, as in --hashed=api_key");
-        }
-        if keys.iter().any(|key| entries.iter().all(|entry| entry.key != *key)) {
-            return invalid("no entry has this key; name the key of an entry, as in api_key=SECRET --hashed=api_key");
-        }
-        for entry in entries.iter_mut().filter(|entry| keys.is_empty() || keys.contains(&entry.key)) {
-            // Padded Base64 reads as KEY=VALUE, and would be sent as the key.
-            if entry.value.bytes().all(|byte| byte == b'=') {
-                return invalid("the value is empty; a secret that contains = needs its key, as in client_id=YWJj==");
-            }
-            entry.value = hashed_key(&entry.value);
-        }
-        Ok(entries)
+/// Parses the arguments `CLIENT|KEY=VALUE`, and hashes the secrets among them.
+pub(super) fn entries(secrets: &HashedArgs, arguments: &[String]) -> Result<Vec<Entry>, Failure> {
+    let Some(keys) = &secrets.hashed else { return client_entries(arguments) };
+    let mut entries = if arguments == ["-"] { client_entries(&input_lines()?) } else { client_entries(arguments) }?;
+    // No message repeats an argument, which may be the secret.
+    let invalid = |text: &str| Err(Failure::Invalid(vec![format!("--hashed: {text}")]));
+    if keys.is_empty() && entries.len() != 1 {
+        return invalid("give one entry, or name the key whose value is the secret, as in --hashed=api_key");
     }
+    if keys.iter().any(|key| entries.iter().all(|entry| entry.key != *key)) {
+        return invalid("no entry has this key; name the key of an entry, as in api_key=SECRET --hashed=api_key");
+    }
+    for entry in entries.iter_mut().filter(|entry| keys.is_empty() || keys.contains(&entry.key)) {
+        // Padded Base64 reads as KEY=VALUE, and would be sent as the key.
+        if entry.value.bytes().all(|byte| byte == b'=') {
+            return invalid("the value is empty; a secret that contains = needs its key, as in client_id=YWJj==");
+        }
+        entry.value = hashed_key(&entry.value);
+    }
+    Ok(entries)
 }
 
 fn input_lines() -> Result<Vec<String>, Failure> {
     let bytes = read_bounded(std::io::stdin(), INPUT_BYTES_MAX)
-        .map_err(|error| Failure::Failed(format!("cannot read the client from the standard input: {error}")))?;
+        .map_err(|error| failure!("cannot read the client from the standard input: {error}"))?;
     Ok(decode_lossy(&bytes).lines().filter(|line| !line.is_empty()).map(str::to_owned).collect())
 }
 
@@ -68,7 +57,7 @@ mod tests {
         ] {
             let cli = Cli::try_parse_from(["ratelimiter", "explain"].into_iter().chain(line.split(' '))).unwrap();
             let Some(Command::Explain(args)) = cli.command else { panic!("{line}") };
-            let entries = args.secrets.entries(&args.client).ok();
+            let entries = super::entries(&args.secrets, &args.client).ok();
             let texts = entries.map(|all| all.iter().map(|it| format!("{}={}", it.key, it.value)).collect::<Vec<_>>());
             assert_eq!(texts.map(|texts| texts.join(" ")), expected, "{line}");
         }

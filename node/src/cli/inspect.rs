@@ -52,7 +52,7 @@ pub(super) async fn run(args: &InspectArgs) -> Result<(), Failure> {
     }
     let _lock = stopped_node::lock(dir)?;
     if let Some(index) = args.hash_at {
-        println!("{:032x}", stopped_node::replayed(dir, Some(index)).await.map_err(Failure::Failed)?.1.state_hash());
+        println!("{:032x}", stopped_node::replayed(dir, Some(index)).await?.1.state_hash());
         return Ok(());
     }
     let (text, errors) = report(dir, args.entries).await;
@@ -64,33 +64,33 @@ pub(super) async fn run(args: &InspectArgs) -> Result<(), Failure> {
 async fn report(dir: &Path, entries: u64) -> (String, Vec<String>) {
     let mut errors = Vec::new();
     let mut text = String::new();
-    let mut add = |part: Result<String, String>| match part {
+    let mut add = |part: Result<String, Failure>| match part {
         Ok(part) => text.push_str(&part),
-        Err(error) => errors.push(error),
+        Err(error) => errors.push(error.to_string()),
     };
     add(identity(dir));
     let snapshot = snapshot(dir).await;
     let covered = snapshot.as_ref().ok().map(|(covered, _)| *covered);
     add(snapshot.map(|(_, text)| text));
-    match LogCopy::open(dir).map_err(|error| error.to_string()) {
+    match LogCopy::open(dir).map_err(Failure::of) {
         Ok(Some(copy)) => {
             let state = copy.log.state();
             // A damaged snapshot was reported already.
             if let Some(covered) = covered {
-                add(check_snapshot(covered, state.purged).map(|()| String::new()).map_err(|error| error.to_string()));
+                add(check_snapshot(covered, state.purged).map(|()| String::new()).map_err(Failure::of));
             }
             add(Ok(log_state(&state, copy.torn_bytes)));
             add(log_entries(&copy, &state, entries));
         }
-        Ok(None) => add(Err(format!("there is no log in {}", dir.display()))),
+        Ok(None) => add(Err(failure!("there is no log in {}", dir.display()))),
         Err(error) => add(Err(error)),
     }
     (text, errors)
 }
 
-fn identity(dir: &Path) -> Result<String, String> {
-    let Some(identity) = read_identity(dir).map_err(|error| error.to_string())? else {
-        return Err(format!(
+fn identity(dir: &Path) -> Result<String, Failure> {
+    let Some(identity) = read_identity(dir).map_err(Failure::of)? else {
+        return Err(failure!(
             "there is no node.json in {}; give the data folder of one node, such as ./data/node-1",
             dir.display()
         ));
@@ -109,10 +109,10 @@ fn identity(dir: &Path) -> Result<String, String> {
 }
 
 /// Describes the snapshot. Also returns the last log entry that it reflects.
-async fn snapshot(dir: &Path) -> Result<(Option<LogId>, String), String> {
-    let image = read_snapshots(dir).last().await.map_err(|error| error.to_string())?;
+async fn snapshot(dir: &Path) -> Result<(Option<LogId>, String), Failure> {
+    let image = read_snapshots(dir).last().await.map_err(Failure::of)?;
     let Some(image) = image else { return Ok((None, "snapshot   none\n".to_owned())) };
-    let (last, state) = decode_snapshot(&image).await.map_err(|error| error.to_string())?;
+    let (last, state) = decode_snapshot(&image).await.map_err(Failure::of)?;
     let text = format!(
         "snapshot   up to {}: {} bytes, {}, {}\n",
         position(last),
@@ -150,7 +150,7 @@ fn log_state(state: &LogState, torn_bytes: u64) -> String {
     text
 }
 
-fn log_entries(copy: &LogCopy, state: &LogState, entries: u64) -> Result<String, String> {
+fn log_entries(copy: &LogCopy, state: &LogState, entries: u64) -> Result<String, Failure> {
     let end = state.last.map_or(0, |last| last.index + 1);
     let mut next = end.saturating_sub(entries).max(state.purged.map_or(0, |purged| purged.index + 1));
     if next >= end {
@@ -158,7 +158,7 @@ fn log_entries(copy: &LogCopy, state: &LogState, entries: u64) -> Result<String,
     }
     let mut text = line(["INDEX", "TERM", "KIND", "BYTES", "STAMP", "PARTS"]);
     while next < end {
-        let records = copy.log.read(next..end, PIECE_BYTES).map_err(|error| error.to_string())?;
+        let records = copy.log.read(next..end, PIECE_BYTES).map_err(Failure::of)?;
         let Some(last) = records.last() else { break };
         next = last.id.index + 1;
         for record in &records {
@@ -168,8 +168,8 @@ fn log_entries(copy: &LogCopy, state: &LogState, entries: u64) -> Result<String,
     Ok(text)
 }
 
-fn entry(record: &Record) -> Result<String, String> {
-    let content = decode_entry(&record.payload).map_err(|error| format!("entry {}: {error}", record.id))?;
+fn entry(record: &Record) -> Result<String, Failure> {
+    let content = decode_entry(&record.payload).map_err(|error| failure!("entry {}: {error}", record.id))?;
     let (kind, stamp, parts) = match &content {
         StoredEntry::Blank => ("blank", "-".to_owned(), "-".to_owned()),
         StoredEntry::Membership { .. } => ("membership", "-".to_owned(), "-".to_owned()),

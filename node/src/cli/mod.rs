@@ -20,6 +20,11 @@ use crate::config::ServeArgs;
 #[macro_use]
 mod output;
 
+/// Like `format!`, for a command that could not be completed.
+macro_rules! failure {
+    ($($text:tt)*) => { $crate::cli::Failure::Failed(format!($($text)*)) };
+}
+
 mod accounts;
 mod admin_client;
 mod apply;
@@ -184,7 +189,7 @@ pub fn run(cli: Cli) -> ExitCode {
         .build()
     {
         Ok(runtime) => runtime,
-        Err(error) => return fail(Failure::Failed(format!("cannot start: {error}")), print_error),
+        Err(error) => return fail(failure!("cannot start: {error}"), print_error),
     };
     let result = match cli.command {
         None => runtime.block_on(serve::run(&cli.serve)),
@@ -223,20 +228,24 @@ fn check_output() -> Result<(), Failure> {
         None => Ok(()),
         // A reader such as `head` has seen enough.
         Some(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Failure::Exited(1)),
-        Some(error) => Err(Failure::Failed(format!("cannot write to the standard output: {error}"))),
+        Some(error) => Err(failure!("cannot write to the standard output: {error}")),
     }
 }
 
 /// Why a command failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum Failure {
     /// The command or its input is invalid; one line for each error.
+    #[error("{}", .0.join("\n"))]
     Invalid(Vec<String>),
     /// The command could not be completed.
+    #[error("{0}")]
     Failed(String),
     /// Like `Failed`, for a caller that adds a hint for some codes of the node.
+    #[error("{0}")]
     Refused(String, Option<ErrorCode>),
     /// An exit code whose cause was printed already, such as that of another program that this one ran.
+    #[error("exit code {0}")]
     Exited(u8),
 }
 

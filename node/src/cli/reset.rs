@@ -5,13 +5,12 @@
 use axum::http::StatusCode;
 use quorate_api::http::{LimitRef, ResetAnswer, ResetBody, policy_ref};
 use quorate_api::spec::DEFAULT_DOMAIN;
+use quorate_command_line::{HashedArgs, LineFormat};
 use quorate_limits::PolicyName;
 
-use super::accounts::LineFormat;
 use super::admin_client::{ADMIN_PORT, ServerArgs, error_text, read};
-use super::hashed::HashedArgs;
 use super::output::{escaped, print_body};
-use super::{Failure, parse_name};
+use super::{Failure, hashed, parse_name};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct ResetArgs {
@@ -35,10 +34,10 @@ pub struct ResetArgs {
 
 pub(super) async fn run(args: &ResetArgs) -> Result<(), Failure> {
     let server = args.server.server(ADMIN_PORT)?;
-    let descriptors = vec![args.secrets.entries(&args.client)?];
+    let descriptors = vec![hashed::entries(&args.secrets, &args.client)?];
     let request = ResetBody { domain: args.domain.clone(), descriptors, policy: args.policy.as_ref().map(policy_ref) };
     let json = serde_json::to_vec(&request).map_err(Failure::of)?;
-    let (status, body) = server.with_progress(server.post("/v1/reset", json.into())).await.map_err(Failure::Failed)?;
+    let (status, body) = server.with_progress(server.post("/v1/reset", json.into())).await?;
     let refusal = |hint: &str| format!("nothing was reset: {}\n{hint}", error_text(status, &body));
     let answer: ResetAnswer = match status {
         StatusCode::BAD_REQUEST => Err(Failure::Invalid(vec![refusal("check --policy, --domain and the keys")])),

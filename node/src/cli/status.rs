@@ -42,12 +42,12 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
                 println!("ready");
                 Ok(())
             }
-            Some(reason) => Err(Failure::Failed(format!("not ready: {reason}"))),
+            Some(reason) => Err(failure!("not ready: {reason}")),
         };
     }
     let server = args.server.server(DATA_PORT)?;
     let answer = server.get("/v1/cluster").await;
-    let answer = answer.map_err(|error| Failure::Failed(format!("{error}; ask another node with --server")))?;
+    let answer = answer.map_err(|error| failure!("{error}; ask another node with --server"))?;
     let cluster: ClusterAnswer = read(&server, answer)?;
     let not_ready = why_not_ready(&server).await.ok().flatten();
     print!("{}", describe(&cluster, not_ready.as_deref()));
@@ -61,7 +61,7 @@ pub(super) async fn why_not_ready(server: &Server) -> Result<Option<String>, Fai
         reason: String,
     }
 
-    let (status, body) = server.get("/ready").await.map_err(Failure::Failed)?;
+    let (status, body) = server.get("/ready").await?;
     if status.is_success() {
         return Ok(None);
     }

@@ -18,32 +18,31 @@ pub(super) fn lock(dir: &Path) -> Result<Option<DirectoryLock>, Failure> {
 
 fn not_locked(dir: &Path, error: OpenError) -> Failure {
     match error {
-        OpenError::InUse(_) => Failure::Failed(format!("a node runs with {}; stop it first", dir.display())),
+        OpenError::InUse(_) => failure!("a node runs with {}; stop it first", dir.display()),
         OpenError::Io { path, source, .. } if source.kind() == ErrorKind::PermissionDenied => {
-            Failure::Failed(format!("cannot read {}: {source}; run this command as the node's user", path.display()))
+            failure!("cannot read {}: {source}; run this command as the node's user", path.display())
         }
         error => Failure::of(error),
     }
 }
 
 /// The state after the log entry with this index, or after the last one; and that entry.
-pub(super) async fn replayed(dir: &Path, index: Option<u64>) -> Result<(Option<LogId>, StateMachine), String> {
-    let (covered, mut state) = match read_snapshots(dir).last().await.map_err(|error| error.to_string())? {
-        Some(image) => decode_snapshot(&image).await.map_err(|error| error.to_string())?,
+pub(super) async fn replayed(dir: &Path, index: Option<u64>) -> Result<(Option<LogId>, StateMachine), Failure> {
+    let (covered, mut state) = match read_snapshots(dir).last().await.map_err(Failure::of)? {
+        Some(image) => decode_snapshot(&image).await.map_err(Failure::of)?,
         None => (None, StateMachine::default()),
     };
-    let copy = LogCopy::open(dir)
-        .map_err(|error| error.to_string())?
-        .ok_or_else(|| format!("there is no log in {}", dir.display()))?;
+    let copy =
+        LogCopy::open(dir).map_err(Failure::of)?.ok_or_else(|| failure!("there is no log in {}", dir.display()))?;
     let Some(last) = copy.log.state().last.max(covered) else {
-        return Err(format!("the log in {} is empty: its node has never joined a cluster", dir.display()));
+        return Err(failure!("the log in {} is empty: its node has never joined a cluster", dir.display()));
     };
     let first = covered.map_or(0, |id| id.index);
     if index.is_some_and(|index| !(first..=last.index).contains(&index)) {
-        return Err(format!("--hash-at: {} can replay only entries {first} to {}", dir.display(), last.index));
+        return Err(failure!("--hash-at: {} can replay only entries {first} to {}", dir.display(), last.index));
     }
     let applied = replay(&copy.log, &mut state, covered, index.unwrap_or(last.index));
-    Ok((applied.map_err(|error| format!("{}: {error}", dir.display()))?, state))
+    Ok((applied.map_err(|error| failure!("{}: {error}", dir.display()))?, state))
 }
 
 #[cfg(test)]

@@ -38,8 +38,8 @@ pub(super) async fn run(args: &TopArgs) -> Result<(), Failure> {
     let mut before = None;
     loop {
         let answers = async {
-            let cluster = server.get("/v1/cluster").await.map_err(Failure::Failed)?;
-            let usage = server.get("/v1/usage").await.map_err(Failure::Failed)?;
+            let cluster = server.get("/v1/cluster").await?;
+            let usage = server.get("/v1/usage").await?;
             let not_ready = why_not_ready(&server).await.ok().flatten();
             let (cluster, usage): (ClusterAnswer, UsageAnswer) = (read(&server, cluster)?, read(&server, usage)?);
             Ok::<_, Failure>((describe(&cluster, not_ready.as_deref()), usage))

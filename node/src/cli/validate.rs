@@ -32,7 +32,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<(), Failure> {
         for error in &errors {
             eprintln!("{}", escaped(&error.to_string()));
         }
-        Failure::Failed(format!("{paths}: {}", count(errors.len(), "error", "errors")))
+        failure!("{paths}: {}", count(errors.len(), "error", "errors"))
     })?;
     let mut warnings = warnings(&files);
     warnings.extend(texts(&files.missing_policies.values().collect::<Vec<_>>()));

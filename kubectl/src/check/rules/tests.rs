@@ -137,7 +137,8 @@ fn kind_that_cannot_be_read_is_reported_and_fails_the_check() {
         ("pods", "Unable to connect to the server: i/o timeout", "try again"),
         ("quotapolicies", "error: the server doesn't have a resource type \"quotapolicies\"", "install the chart"),
     ] {
-        let snapshot = InstallationSnapshot { unreadable: vec![(kind, format!("a warning\n{error}"))], ..healthy() };
+        let unreadable = vec![(kind, Failure::of_kubectl(&format!("a warning\n{error}")))];
+        let snapshot = InstallationSnapshot { unreadable, ..healthy() };
         for findings in [before_installation(&snapshot), installation(&snapshot)] {
             let last = findings.last().unwrap();
             assert_eq!(last.what, format!("{kind} were not checked: {error}"));

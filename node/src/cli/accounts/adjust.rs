@@ -2,19 +2,18 @@
 
 #![allow(clippy::doc_markdown, reason = "these docs are the texts of --help")]
 
-use std::str::FromStr;
-
 use axum::body::Bytes;
 use axum::http::Method;
 use quorate_api::accounts::{AdjustAnswer, AdjustBody, DeletedAnswer};
 use quorate_api::http::{Entry, ErrorCode, ReceivedError, policy_ref};
 use quorate_certificates::hex;
+use quorate_command_line::{AdjustFlags, LineFormat};
 use quorate_limits::PolicyName;
 
 use super::lookup::ClientPeriods;
 use super::overflows::Overflows;
 use super::request::{self, ApiPath, accepted, answered};
-use super::{LineFormat, hints, table};
+use super::{hints, table};
 use crate::cli::admin_client::{ADMIN_PORT, CHANGE_TIMEOUT, Server, ServerArgs};
 use crate::cli::output::{escaped, print_body, print_end_mark};
 use crate::cli::{Failure, client_entries, client_name, count};
@@ -29,64 +28,17 @@ If an adjustment fails without an answer, repeat it with the same --id: it count
 needs the role adjust.";
 
 #[derive(clap::Args, Clone, Debug)]
-#[command(group = clap::ArgGroup::new("change").required(true).args(["grant", "used", "refund", "delete"]))]
 pub struct AdjustArgs {
     /// NAMESPACE/NAME, or the NAME of a policy in the namespace default
     #[arg(value_parser = request::policy)]
     pub policy: PolicyName,
-    /// The client's value for each countBy key of the policy, as in team=search. A value alone is a client_id. Add
-    /// the keys that select its override, as in plan=pro, if its account is new or its plan has changed
-    #[arg(required = true, value_name = "CLIENT|KEY=VALUE")]
-    pub client: Vec<String>,
-    /// The name of a CalendarWindow or Balance limit
-    #[arg(long, value_name = "LIMIT", required_unless_present = "delete")]
-    pub name: Option<String>,
-    /// Add this to the limit; a negative amount takes away. On a CalendarWindow it ends with the period
-    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true, value_parser = amount::<i64>)]
-    pub grant: Option<i64>,
-    /// Set what the client has used in the period
-    #[arg(long, value_name = "AMOUNT", value_parser = amount::<u64>)]
-    pub used: Option<u64>,
-    /// Lower what the client has spent in the period by this. Credit that the period has drawn returns to its balance first
-    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true, value_parser = refund)]
-    pub refund: Option<u64>,
-    /// Change the period that contains this time, as in 2027-03-31T23:59:00Z. That period must not be final. A Balance
-    /// ignores it [default: now]
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub time: Option<String>,
-    /// Delete the client's account, with its balances and ended periods, and all retired accounts that have these keys.
-    /// This cannot be undone
-    #[arg(long, conflicts_with_all = ["name", "time", "id", "note"])]
-    pub delete: bool,
-    /// Identifies the adjustment, such as the id of a payment. For at least 35 days, a repetition with this id changes
-    /// nothing [default: a random id, which is printed first]
-    #[arg(long, value_name = "ID")]
-    pub id: Option<String>,
-    /// Why the adjustment is made, in at most 256 bytes. It is shown with the adjustment
-    #[arg(long, value_name = "TEXT")]
-    pub note: Option<String>,
-    /// json is the answer of the HTTP API
-    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
-    pub output: LineFormat,
+    #[command(flatten)]
+    pub flags: AdjustFlags,
     /// For `kubectl quorate`: ends a complete output with a mark.
     #[arg(long, hide = true)]
     pub end_mark: bool,
     #[command(flatten)]
     pub server: ServerArgs,
-}
-
-fn amount<T: FromStr>(text: &str) -> Result<T, &'static str> {
-    text.parse().or(Err("give a whole number in the limit's unit; fractions need a smaller unit, such as cents"))
-}
-
-fn refund(text: &str) -> Result<u64, &'static str> {
-    let amount = u64::try_from(amount::<i64>(text)?).ok();
-    amount.filter(|amount| *amount > 0).ok_or("give the amount to return, which is at least 1")
-}
-
-/// The node gets the text, because a `Date` is rounded up and could lie in the next period.
-fn time(text: &str) -> Result<String, String> {
-    super::time(text).map(|_| text.to_owned())
 }
 
 /// A refusal begins with the field that it is about, which the user knows as a flag.
@@ -103,13 +55,13 @@ fn naming_flag(failure: Failure) -> Failure {
 }
 
 pub(in crate::cli) async fn run(args: &AdjustArgs) -> Result<(), Failure> {
-    let (client, server) = (client_entries(&args.client)?, args.server.server(ADMIN_PORT)?);
-    let answer = match &args.name {
+    let (client, server) = (client_entries(&args.flags.client)?, args.server.server(ADMIN_PORT)?);
+    let answer = match &args.flags.name {
         Some(name) => adjust(args, &server, &client, name).await,
         None => delete(args, &server, client).await,
     };
     let (json, text) = hints::naming_policies(&server, answer).await?;
-    match args.output {
+    match args.flags.format {
         LineFormat::Text => print!("{text}"),
         LineFormat::Json => print_body(&json),
     }
@@ -121,7 +73,7 @@ pub(in crate::cli) async fn run(args: &AdjustArgs) -> Result<(), Failure> {
 
 /// Returns the answer as JSON and as text.
 async fn adjust(args: &AdjustArgs, server: &Server, given: &[Entry], name: &str) -> Result<(Bytes, String), Failure> {
-    let id = args.id.clone().unwrap_or_else(|| {
+    let id = args.flags.id.clone().unwrap_or_else(|| {
         // Before the request, so that it is known however this command ends.
         let id = hex(&rand::random::<[u8; 12]>());
         eprintln!("to repeat this adjustment safely, add --id {id}");
@@ -129,7 +81,7 @@ async fn adjust(args: &AdjustArgs, server: &Server, given: &[Entry], name: &str)
     });
     let shown_id = escaped(&id);
     let client = given.iter().cloned().map(|Entry { key, value }| (key, value)).collect();
-    let (grant, used, refund, time, note) = (args.grant, args.used, args.refund, args.time.clone(), args.note.clone());
+    let AdjustFlags { grant, used, refund, time, note, .. } = args.flags.clone();
     let body = AdjustBody { id, client, name: name.to_owned(), grant, used, refund, time, note };
     let (path, body) = (ApiPath::of_accounts(&args.policy, ":adjust"), serde_json::to_vec(&body).map_err(Failure::of)?);
     let (status, json) = match server.with_progress(server.post(path.as_str(), body.into())).await {
@@ -137,9 +89,8 @@ async fn adjust(args: &AdjustArgs, server: &Server, given: &[Entry], name: &str)
         Ok((status, json)) if ReceivedError::parse(&json).and_then(|it| it.code()) == Some(ErrorCode::OlderMembers) => {
             (status, json)
         }
-        response => answered(response).map_err(|why| {
-            Failure::Failed(format!("{why}; the adjustment may have taken effect. Repeat it with --id {shown_id}"))
-        })?,
+        response => answered(response)
+            .map_err(|why| failure!("{why}; the adjustment may have taken effect. Repeat it with --id {shown_id}"))?,
     };
     let AdjustAnswer { period, repeated, before, ended_period } =
         accepted(server, (status, json.clone())).map_err(naming_flag)?;
@@ -171,9 +122,8 @@ async fn delete(args: &AdjustArgs, server: &Server, client: Vec<Entry>) -> Resul
     // A token may delete accounts without the permission to read them.
     let periods = ClientPeriods::read_with_ended(server, &path).await.ok();
     let response = server.with_progress(server.call(Method::DELETE, path.as_str(), Bytes::new(), CHANGE_TIMEOUT)).await;
-    let (status, json) = answered(response).map_err(|why| {
-        Failure::Failed(format!("{why}; the account may have been deleted. Check with `ratelimiter accounts`"))
-    })?;
+    let (status, json) = answered(response)
+        .map_err(|why| failure!("{why}; the account may have been deleted. Check with `ratelimiter accounts`"))?;
     let DeletedAnswer { deleted, retired } = accepted(server, (status, json.clone()))?;
     let client = client_name(&client.into_iter().map(|Entry { key, value }| (key, value)).collect());
     let policy = policy_ref(&args.policy);

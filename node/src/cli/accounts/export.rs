@@ -5,19 +5,18 @@ use std::time::{Duration, Instant};
 use quorate_api::accounts::{AdjustmentAnswer, AdjustmentList, OMITTED_HEADER, PeriodAnswer, PeriodList};
 use quorate_api::http::ReceivedError;
 use quorate_client::{CodedError, Download, Error};
+use quorate_command_line::INCOMPLETE_CSV;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::completeness::Completeness;
 use super::request::{self, ApiPath, RETRY_PAUSE, SCAN_TIMEOUT};
-use crate::cli::admin_client::{Server, reason, value};
+use crate::cli::admin_client::{CallError, Server, reason, value};
 use crate::cli::output::print_json;
 use crate::cli::progress::Progress;
 use crate::cli::validate::warn;
 use crate::cli::{Failure, check_output};
 
-/// Ends a CSV file that has broken off. People see it, and its open quote makes a strict parser fail.
-const INCOMPLETE: &str = "\r\n\"INCOMPLETE: this export broke off\r\n";
 const OMITS_CREDIT: &str = "this CSV lacks the columns drawn and overdrawn, so it does not show what was spent beyond a \
                             limit with overflowTo; add --columns all";
 /// How long an export waits for a cluster that has stopped answering. An election takes about a second.
@@ -62,7 +61,7 @@ impl Page for AdjustmentList {
 }
 
 fn broken_off<P: Page>(rows: u64, why: &str) -> Failure {
-    Failure::Failed(format!("the export is incomplete after {rows} {}: {why}; discard it and try again", P::ROWS))
+    failure!("the export is incomplete after {rows} {}: {why}; discard it and try again", P::ROWS)
 }
 
 /// With `has_end_mark` the reader learns from the missing mark that the output is incomplete.
@@ -83,7 +82,7 @@ pub(super) async fn csv<P: Page>(
     }
     let copied = copy::<P>(download, progress).await;
     if copied.is_err() && !has_end_mark {
-        print!("{INCOMPLETE}");
+        print!("{INCOMPLETE_CSV}");
     }
     copied.map(|()| completeness)
 }
@@ -172,11 +171,11 @@ async fn print_rows<P: Page>(
         progress.set(rows);
         let Some(next) = page.next() else { return Ok(page) };
         let next = path.clone().with("after", next);
-        page = next_page(server, &next).await.map_err(|why| broken_off::<P>(rows, &why))?;
+        page = next_page(server, &next).await.map_err(|why| broken_off::<P>(rows, &why.to_string()))?;
     }
 }
 
-async fn next_page<P: Page>(server: &Server, path: &ApiPath) -> Result<P, String> {
+async fn next_page<P: Page>(server: &Server, path: &ApiPath) -> Result<P, CallError> {
     let asked = Instant::now();
     loop {
         match request::get(server, path, SCAN_TIMEOUT).await {

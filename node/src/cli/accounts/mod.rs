@@ -6,7 +6,6 @@
 pub(super) mod adjust;
 mod amounts;
 mod completeness;
-mod cursor_file;
 pub(super) mod events;
 mod export;
 pub(super) mod hints;
@@ -18,7 +17,8 @@ mod trail;
 
 use quorate_api::accounts::{AdjustmentList, PAGE_MAX, PeriodAnswer, PeriodList};
 use quorate_api::http::Entry;
-use quorate_limits::{Date, PolicyName};
+use quorate_command_line::{AccountsFlags, LOST_EXIT_CODE, LOST_MARK, ListFormat};
+use quorate_limits::PolicyName;
 
 use self::completeness::Completeness;
 use self::lookup::{ClientPeriods, EPOCH};
@@ -42,53 +42,14 @@ that begins with INCOMPLETE. With tokens, this command needs the role read.";
 
 /// Rows of the table without `--top`.
 const ROWS: u16 = 20;
-/// The exit code of `--complete` if periods were lost.
-const LOST: u8 = 3;
 
 #[derive(clap::Args, Clone, Debug)]
-#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct AccountsArgs {
     /// NAMESPACE/NAME, or the NAME of a policy in the namespace default
     #[arg(value_parser = request::policy)]
     pub policy: PolicyName,
-    /// Only clients with these values of the policy's countBy keys, as in team=search. A value alone is a client_id
-    #[arg(value_name = "CLIENT|KEY=VALUE")]
-    pub client: Vec<String>,
-    /// Only the limit with this name
-    #[arg(long, value_name = "LIMIT")]
-    pub name: Option<String>,
-    /// Only clients with a value that contains this text, in upper or lower case
-    #[arg(long, value_name = "TEXT")]
-    pub search: Option<String>,
-    /// All ended periods that are kept, instead of the open ones
-    #[arg(long)]
-    pub ended: bool,
-    /// The periods that ended after this time, as in 2027-03-01T00:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub ended_after: Option<Date>,
-    /// The periods that ended at or before this time
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub ended_by: Option<Date>,
-    /// Only so many periods, those nearest to their limits; at most 1000 [default: 20 in a table, otherwise all]
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000))]
-    pub top: Option<u16>,
-    /// For an invoice: print nothing and exit with 1 while these periods can still change. If periods may have been lost,
-    /// print the others and exit with 3
-    #[arg(long, requires = "ended_by")]
-    pub complete: bool,
-    /// The adjustments instead of the periods. --ended-after and --ended-by select them by the end of their period,
-    /// and those of a balance by their time
-    #[arg(long, conflicts_with_all = ["search", "ended", "top", "complete", "columns"])]
-    pub adjustments: bool,
-    /// Begin CSV with a byte order mark, which Excel needs to read it as UTF-8
-    #[arg(long)]
-    pub bom: bool,
-    /// Add the columns planLimit, soft, retired, override, keys, drawn and overdrawn to CSV
-    #[arg(long, value_name = "WHICH", value_parser = ["all"])]
-    pub columns: Option<String>,
-    /// csv and json have all periods, in no particular order
-    #[arg(short, long, value_name = "FORMAT", default_value = "table")]
-    pub output: ListFormat,
+    #[command(flatten)]
+    pub flags: AccountsFlags,
     /// For `kubectl quorate`: ends a complete output with a mark.
     #[arg(long, hide = true)]
     pub end_mark: bool,
@@ -96,29 +57,9 @@ pub struct AccountsArgs {
     pub server: ServerArgs,
 }
 
-#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ListFormat {
-    Table,
-    Csv,
-    Json,
-}
-
-/// The output of commands that have no CSV.
-#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LineFormat {
-    Text,
-    Json,
-}
-
-/// A date alone is refused: its midnight in UTC selects the wrong month of a policy west of Greenwich.
-fn time(text: &str) -> Result<Date, String> {
-    Date::parse(text)
-        .ok_or_else(|| "give a time with its offset, as in 2027-04-01T00:00:00Z or …T00:00:00+02:00".into())
-}
-
 impl AccountsArgs {
     fn wants_ended(&self) -> bool {
-        self.ended || self.ended_after.is_some() || self.ended_by.is_some()
+        self.flags.ended || self.flags.ended_after.is_some() || self.flags.ended_by.is_some()
     }
 
     /// The table of these periods, or why it may be empty.
@@ -128,7 +69,7 @@ impl AccountsArgs {
         }
         let text = if self.wants_ended() {
             "No ended periods match. Without --ended, --ended-after and --ended-by, the open ones are shown.\n"
-        } else if self.client.is_empty() && self.name.is_none() && self.search.is_none() {
+        } else if self.flags.client.is_empty() && self.flags.name.is_none() && self.flags.search.is_none() {
             "No periods. A client gets an account with its first charge or adjustment.\n"
         } else {
             "No periods match. A client gets an account with its first charge or adjustment.\n"
@@ -138,28 +79,28 @@ impl AccountsArgs {
 
     /// The list with all filters, but without `--top`.
     fn path(&self, client: &[Entry]) -> ApiPath {
-        let after = self.ended_after.map(|after| after.to_string());
-        ApiPath::of_accounts(&self.policy, if self.adjustments { "/adjustments" } else { "" })
+        let after = self.flags.ended_after.map(|after| after.to_string());
+        ApiPath::of_accounts(&self.policy, if self.flags.adjustments { "/adjustments" } else { "" })
             .with_client(client)
-            .with_some("name", self.name.as_ref())
-            .with_some("search", self.search.as_ref())
-            .with_some("endedAfter", after.or_else(|| self.ended.then(|| EPOCH.to_owned())))
-            .with_some("endedBy", self.ended_by)
-            .with_some("complete", self.complete.then_some(true))
+            .with_some("name", self.flags.name.as_ref())
+            .with_some("search", self.flags.search.as_ref())
+            .with_some("endedAfter", after.or_else(|| self.flags.ended.then(|| EPOCH.to_owned())))
+            .with_some("endedBy", self.flags.ended_by)
+            .with_some("complete", self.flags.complete.then_some(true))
     }
 
     /// Adds the flags that only CSV has.
     fn csv_path(&self, path: ApiPath) -> ApiPath {
-        path.with_some("top", self.top)
-            .with_some("bom", self.bom.then_some(true))
-            .with_some("columns", self.columns.as_ref())
+        path.with_some("top", self.flags.top)
+            .with_some("bom", self.flags.bom.then_some(true))
+            .with_some("columns", self.flags.columns.as_ref())
     }
 
     /// Finds the flags that contradict each other by their values.
     fn check(&self) -> Result<(), Failure> {
-        let error = if self.ended_after.zip(self.ended_by).is_some_and(|(after, by)| after >= by) {
+        let error = if self.flags.ended_after.zip(self.flags.ended_by).is_some_and(|(after, by)| after >= by) {
             "--ended-after is not before --ended-by, so no period can match; for March give 1 March and 1 April"
-        } else if (self.bom || self.columns.is_some()) && self.output != ListFormat::Csv {
+        } else if (self.flags.bom || self.flags.columns.is_some()) && self.flags.format != ListFormat::Csv {
             "--bom and --columns apply only to CSV; add -o csv"
         } else {
             return Ok(());
@@ -170,27 +111,27 @@ impl AccountsArgs {
 
 pub(super) async fn run(args: &AccountsArgs) -> Result<(), Failure> {
     args.check()?;
-    let (path, server) = (args.path(&client_entries(&args.client)?), args.server.server(DATA_PORT)?);
-    let rows = if args.adjustments { "adjustments" } else { "periods" };
+    let (path, server) = (args.path(&client_entries(&args.flags.client)?), args.server.server(DATA_PORT)?);
+    let rows = if args.flags.adjustments { "adjustments" } else { "periods" };
     let progress = Progress::counting(format!("reading accounts from {server}"), rows);
     if args.server.names_several() {
         // A list may take long, so a node that hangs must be found earlier. If none is ready, the list says why.
         let _ = server.find_ready().await;
     }
-    let printed = if args.adjustments {
+    let printed = if args.flags.adjustments {
         print_adjustments(args, &server, path, progress).await.map(|()| Completeness::default())
     } else {
         print_periods(args, &server, path, progress).await
     };
     let completeness = hints::naming_policies(&server, printed).await?;
     completeness.warn();
-    let is_lost = args.complete && completeness.is_incomplete();
+    let is_lost = args.flags.complete && completeness.is_incomplete();
     if args.end_mark {
-        print_end_mark(if is_lost { "lost" } else { "" });
+        print_end_mark(if is_lost { LOST_MARK } else { "" });
     }
     // The exit code 3 promises that all other rows were written.
     check_output()?;
-    Failure::of_exit_code(if is_lost { LOST } else { 0 })
+    Failure::of_exit_code(if is_lost { LOST_EXIT_CODE } else { 0 })
 }
 
 async fn print_adjustments(
@@ -199,7 +140,7 @@ async fn print_adjustments(
     path: ApiPath,
     progress: Progress,
 ) -> Result<(), Failure> {
-    match args.output {
+    match args.flags.format {
         ListFormat::Table => trail::as_table(server, path, &progress).await.map(|text| {
             drop(progress);
             print!("{text}");
@@ -217,10 +158,10 @@ async fn print_periods(
     path: ApiPath,
     progress: Progress,
 ) -> Result<Completeness, Failure> {
-    if let Some(ended_by) = args.ended_by.filter(|_| !args.complete) {
+    if let Some(ended_by) = args.flags.ended_by.filter(|_| !args.flags.complete) {
         hints::warn_of_future_end(server, ended_by).await;
     }
-    match args.output {
+    match args.flags.format {
         ListFormat::Table => as_table(args, server, path).await.map(|(text, completeness)| {
             drop(progress);
             print!("{text}");
@@ -236,16 +177,16 @@ async fn print_periods(
             }
             Ok(completeness)
         }
-        ListFormat::Json => export::periods_as_json(server, path.with_some("top", args.top), &progress).await,
+        ListFormat::Json => export::periods_as_json(server, path.with_some("top", args.flags.top), &progress).await,
     }
 }
 
 async fn as_table(args: &AccountsArgs, server: &Server, path: ApiPath) -> Result<(String, Completeness), Failure> {
-    let rows = usize::from(args.top.unwrap_or(ROWS));
+    let rows = usize::from(args.flags.top.unwrap_or(ROWS));
     // One more shows whether the table is complete.
     let nearest: PeriodList = request::list(server, &path.clone().with("top", PAGE_MAX.min(rows + 1))).await?;
     // Only the answer about one client has adjustments.
-    if let Some(adjustments) = nearest.adjustments.as_ref().filter(|_| args.top.is_none()) {
+    if let Some(adjustments) = nearest.adjustments.as_ref().filter(|_| args.flags.top.is_none()) {
         let all = if args.wants_ended() {
             ClientPeriods::read(server, &path).await?
         } else {

@@ -10,7 +10,7 @@ use quorate_api::http::{Entry, ReceivedError};
 use quorate_limits::PolicyName;
 use serde::de::DeserializeOwned;
 
-use crate::cli::admin_client::{Server, error_text, parse};
+use crate::cli::admin_client::{CallError, Server, parse};
 use crate::cli::output::escaped;
 use crate::cli::{Failure, parse_name};
 
@@ -71,23 +71,23 @@ impl ApiPath {
 }
 
 /// A response that is not a server error, or else why there is none. Only then may another attempt succeed.
-pub(super) fn answered(response: Result<(StatusCode, Bytes), String>) -> Result<(StatusCode, Bytes), String> {
+pub(super) fn answered(response: Result<(StatusCode, Bytes), CallError>) -> Result<(StatusCode, Bytes), CallError> {
     match response? {
         // A full share is a decision.
         (status, body) if status.is_server_error() && status != StatusCode::INSUFFICIENT_STORAGE => {
-            Err(error_text(status, &body))
+            Err(CallError::of_response(status, &body))
         }
         answer => Ok(answer),
     }
 }
 
 /// See [`answered`].
-pub(super) async fn get(server: &Server, path: &ApiPath, timeout: Duration) -> Result<(StatusCode, Bytes), String> {
+pub(super) async fn get(server: &Server, path: &ApiPath, timeout: Duration) -> Result<(StatusCode, Bytes), CallError> {
     answered(server.call(Method::GET, path.as_str(), Bytes::new(), timeout).await)
 }
 
 pub(super) async fn list<T: DeserializeOwned>(server: &Server, path: &ApiPath) -> Result<T, Failure> {
-    accepted(server, get(server, path, SCAN_TIMEOUT).await.map_err(Failure::Failed)?)
+    accepted(server, get(server, path, SCAN_TIMEOUT).await?)
 }
 
 /// The value in a response, or the node's refusal.
@@ -96,11 +96,11 @@ pub(super) fn accepted<T: DeserializeOwned>(
     (status, body): (StatusCode, Bytes),
 ) -> Result<T, Failure> {
     if status.is_success() {
-        return parse(server, &body).map_err(Failure::Failed);
+        return Ok(parse(server, &body)?);
     }
     Err(match ReceivedError::parse(&body) {
         Some(received) => refusal(status.as_u16(), &received),
-        None => Failure::Failed(error_text(status, &body)),
+        None => CallError::of_response(status, &body).into(),
     })
 }
 

@@ -16,10 +16,10 @@ use crate::cli::{Failure, object_name, texts};
 
 /// The bindings of a node that is ready.
 pub(in crate::cli) async fn in_force(server: &Server) -> Result<Vec<BindingView>, Failure> {
-    server.find_ready().await.map_err(Failure::Failed)?;
-    match server.get("/v1/bindings").await.map_err(Failure::Failed)? {
+    server.find_ready().await?;
+    match server.get("/v1/bindings").await? {
         (StatusCode::NOT_FOUND, _) => {
-            Err(Failure::Failed(format!("a QuotaBinding needs a node of version 0.4, and {server} is older")))
+            Err(failure!("a QuotaBinding needs a node of version 0.4, and {server} is older"))
         }
         answer => read::<BindingList>(server, answer).map(|list| list.bindings),
     }

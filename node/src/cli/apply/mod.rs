@@ -50,7 +50,7 @@ pub struct ApplyArgs {
 pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let prune = args.prune.unwrap_or(true);
     let files = read_files(&args.paths, args.recursive)
-        .map_err(|error| Failure::Failed(format!("nothing was applied\n{}", texts(&error.into_errors()).join("\n"))))?;
+        .map_err(|error| failure!("nothing was applied\n{}", texts(&error.into_errors()).join("\n")))?;
     let of_files = warnings(&files);
     warn(&of_files);
     if prune && files.export == Some(Page::WithNext) {
@@ -245,7 +245,7 @@ async fn write(
 fn optional<T>(read: Result<T, Failure>, kind: &str, need: Option<&str>) -> Result<Option<T>, Failure> {
     match (read, need) {
         (Err(Failure::Failed(why)), Some(need)) => {
-            Err(Failure::Failed(format!("nothing was applied: cannot read the {kind} in force {need}: {why}")))
+            Err(failure!("nothing was applied: cannot read the {kind} in force {need}: {why}"))
         }
         (read, _) => Ok(read.ok()),
     }
@@ -253,8 +253,8 @@ fn optional<T>(read: Result<T, Failure>, kind: &str, need: Option<&str>) -> Resu
 
 /// The policies of a node that is ready. Any other node may know none, or old ones.
 pub(super) async fn in_force(server: &Server) -> Result<Vec<PolicyView>, Failure> {
-    server.find_ready().await.map_err(Failure::Failed)?;
-    let list: PolicyList = read(server, server.get("/v1/policies").await.map_err(Failure::Failed)?)?;
+    server.find_ready().await?;
+    let list: PolicyList = read(server, server.get("/v1/policies").await?)?;
     Ok(list.policies)
 }
 
@@ -284,11 +284,11 @@ fn missing_policies(files: &PolicyFiles, before: &[PolicyView], changes: &Change
 async fn dry_run(server: &Server, diff: &str, conflict: Option<&str>) -> Result<(), Failure> {
     // That port lists the policies too, so a dry run would succeed where the real one fails.
     if server.get("/openapi.json").await.is_ok_and(|(status, _)| status.is_success()) {
-        return Err(Failure::Failed(format!("{server} is a data port; use the admin port, by default 100 higher")));
+        return Err(failure!("{server} is a data port; use the admin port, by default 100 higher"));
     }
     print!("{diff}");
     if let Some(conflict) = conflict {
-        return Err(Failure::Failed(format!("the cluster would refuse this: {conflict}")));
+        return Err(failure!("the cluster would refuse this: {conflict}"));
     }
     println!("dry run: nothing was applied");
     Ok(())
@@ -313,16 +313,16 @@ impl Set<'_> {
     }
 
     async fn send(&self, server: &Server) -> Result<Applied, Failure> {
-        let (status, body) = server.post("/v1/policies:apply", self.json()?.into()).await.map_err(Failure::Failed)?;
+        let (status, body) = server.post("/v1/policies:apply", self.json()?.into()).await?;
         let newer = [
             ("prune", "--prune=false", "0.3"),
             ("overrides", "a QuotaOverride", "0.3"),
             ("bindings", "a QuotaBinding", "0.4"),
         ];
         if let Some((_, what, version)) = newer.into_iter().find(|(field, ..)| is_too_old_for(&body, field)) {
-            return Err(Failure::Failed(format!(
+            return Err(failure!(
                 "nothing was applied: {what} needs a node of version {version}, and {server} is older"
-            )));
+            ));
         }
         read(server, (status, body))
     }

@@ -11,7 +11,7 @@ use quorate_limits::{Policy, QuotaOverride};
 
 use super::diff::Changes;
 use crate::cli::Failure;
-use crate::cli::admin_client::{Server, is_too_old_for, read, value};
+use crate::cli::admin_client::{CallError, Server, is_too_old_for, read, value};
 use crate::cli::progress::Progress;
 
 /// Maximum number of overrides in one request: what a node returns as one page.
@@ -19,7 +19,7 @@ pub(super) const BATCH_MAX: usize = 1000;
 
 /// The overrides of a node that is ready: those of owner `api`, or all.
 pub(in crate::cli) async fn in_force(server: &Server, only_own: bool) -> Result<Vec<OverrideView>, Failure> {
-    list(server, if only_own { "&owner=api" } else { "" }).await
+    Ok(list(server, if only_own { "&owner=api" } else { "" }).await?)
 }
 
 /// Warnings for the edits of policies that make overrides stop applying, apart from those that `changes` write or delete.
@@ -35,7 +35,7 @@ pub(super) async fn unfit_warnings(
         let Some(mut unfit) = UnfitOverrides::of_edit(&before, &after) else { continue };
         let stored = match list(server, &format!("&policy={name}")).await {
             Ok(stored) => stored,
-            Err(Failure::Failed(why)) if why == too_old(server) => break,
+            Err(CallError::NoOverrideRoute(_)) => break,
             Err(_) => {
                 warnings.push(format!("{name}: cannot read its overrides; check that they fit its new limits"));
                 continue;
@@ -53,19 +53,19 @@ pub(super) async fn unfit_warnings(
 }
 
 /// `filter` is empty, or further parameters of the query.
-async fn list(server: &Server, filter: &str) -> Result<Vec<OverrideView>, Failure> {
-    server.find_ready().await.map_err(Failure::Failed)?;
+async fn list(server: &Server, filter: &str) -> Result<Vec<OverrideView>, CallError> {
+    server.find_ready().await?;
     let progress = Progress::of(format!("reading the overrides of {server}"));
     let first = format!("/v1/overrides?limit={BATCH_MAX}{filter}");
     let (mut all, mut path, mut bytes) = (Vec::new(), first.clone(), 0);
     loop {
-        let (status, body) = server.get(&path).await.map_err(Failure::Failed)?;
+        let (status, body) = server.get(&path).await?;
         if status == StatusCode::NOT_FOUND {
-            return Err(Failure::Failed(too_old(server)));
+            return Err(CallError::NoOverrideRoute(server.to_string()));
         }
         bytes += body.len() as u64;
         progress.set(bytes);
-        let page: OverrideList = read(server, (status, body))?;
+        let page: OverrideList = value(server, status, &body)?;
         all.extend(page.overrides);
         match page.next {
             Some(after) => path = format!("{first}&after={after}"),
@@ -82,9 +82,9 @@ pub(super) async fn send_as_set(server: &Server, all: &[&OverrideDocument], prun
         prune: bool,
     }
     let json = serde_json::to_vec(&Set { overrides: all, prune }).map_err(Failure::of)?;
-    let (status, body) = server.post("/v1/policies:apply", json.into()).await.map_err(Failure::Failed)?;
+    let (status, body) = server.post("/v1/policies:apply", json.into()).await?;
     if is_too_old_for(&body, "overrides") {
-        return Err(Failure::Failed(too_old(server)));
+        return Err(CallError::NoOverrideRoute(server.to_string()).into());
     }
     read::<PolicyChanged>(server, (status, body)).map(drop)
 }
@@ -105,11 +105,10 @@ pub(super) async fn send_in_batches(server: &Server, changes: &Changes<'_, Overr
         let (json, count) = batch?;
         bytes += json.len() as u64;
         let answer = server.post("/v1/overrides:batch", json.into()).await.and_then(|(status, body)| match status {
-            StatusCode::NOT_FOUND => Err(too_old(server)),
+            StatusCode::NOT_FOUND => Err(CallError::NoOverrideRoute(server.to_string())),
             _ => value::<PolicyChanged>(server, status, &body),
         });
-        answer
-            .map_err(|why| Failure::Failed(format!("stopped after {done} of {total} changes of overrides: {why}")))?;
+        answer.map_err(|why| failure!("stopped after {done} of {total} changes of overrides: {why}"))?;
         done += count;
         progress.set(bytes);
     }
@@ -130,8 +129,4 @@ fn chunks<'a, 'd>(mut rest: &'a [&'d OverrideDocument]) -> Vec<&'a [&'d Override
         rest = after;
     }
     chunks
-}
-
-fn too_old(server: &Server) -> String {
-    format!("a QuotaOverride needs the admin port of a node of version 0.3, and {server} has no such route")
 }

@@ -20,7 +20,7 @@ use super::read_ahead::ReadAhead;
 use super::salvage::salvage;
 use super::series;
 use super::stop_signals::{STOPPED, StopSignals};
-use crate::cli::admin_client::{ADMIN_PORT, Server, ServerArgs, parse, reason};
+use crate::cli::admin_client::{ADMIN_PORT, CallError, Server, ServerArgs, parse, reason};
 use crate::cli::output::{escaped, print_body};
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, stopped_node};
@@ -83,17 +83,17 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
             .map(|(header, state)| stream::iter(backup_file::encode(&header, state)).map(Ok).boxed())?,
         None => download(args).await?,
     };
-    let (header, pieces) = peek_header(pieces).await.map_err(Failure::Failed)?;
+    let (header, pieces) = peek_header(pieces).await?;
     let name = series::name_of(&header);
-    let file = if is_series { location.new_child(&name).map_err(Failure::Failed)? } else { location.clone() };
-    let mut writer = file.create().map_err(Failure::Failed)?;
-    let mut signals = StopSignals::listen().map_err(Failure::Failed)?;
+    let file = if is_series { location.new_child(&name)? } else { location.clone() };
+    let mut writer = file.create()?;
+    let mut signals = StopSignals::listen()?;
     let copied = signals.unless_stopped(Box::pin(copy(pieces, &mut writer, &progress))).await;
-    let summary = match copied.unwrap_or_else(|| Err(STOPPED.to_owned())) {
+    let summary = match copied.unwrap_or_else(|| Err(Failure::of(STOPPED))) {
         Ok(summary) => summary,
         Err(error) => {
             signals.unless_stopped(tokio::time::timeout(ABORT_TIMEOUT, writer.abort())).await;
-            return Err(Failure::Failed(error));
+            return Err(error);
         }
     };
     report(&file, &summary, args.json);
@@ -105,9 +105,9 @@ pub async fn create(args: &BackupArgs) -> Result<(), Failure> {
         eprintln!("  ratelimiter restore {backup} --members 1 --data-dir {dir}");
     }
     let Some(keep) = args.keep else { return Ok(()) };
-    let not_pruned = |error| Failure::Failed(format!("the backup is complete, but older ones remain: {error}"));
+    let not_pruned = |error| failure!("the backup is complete, but older ones remain: {error}");
     let pruned = signals.unless_stopped(series::prune(&location, &name, keep.into())).await;
-    pruned.unwrap_or_else(|| Err("stopped by a signal".to_owned())).map_err(not_pruned)
+    pruned.unwrap_or_else(|| Err(Failure::of("stopped by a signal"))).map_err(not_pruned)
 }
 
 async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
@@ -126,7 +126,7 @@ async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
 }
 
 /// Returns the header, and all pieces from the first on.
-async fn peek_header(mut pieces: Pieces) -> Result<(Header, Pieces), String> {
+async fn peek_header(mut pieces: Pieces) -> Result<(Header, Pieces), Failure> {
     let (mut reader, mut first) = (Reader::without_state(), Vec::new());
     loop {
         if let Some(header) = reader.header() {
@@ -139,12 +139,12 @@ async fn peek_header(mut pieces: Pieces) -> Result<(Header, Pieces), String> {
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "as `map_err` calls it")]
-fn invalid(error: BackupError) -> String {
-    format!("nothing was saved: what the node sent {error}")
+fn invalid(error: BackupError) -> Failure {
+    failure!("nothing was saved: what the node sent {error}")
 }
 
 /// Finishes the file only if all of it has arrived intact.
-async fn copy(pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Result<Summary, String> {
+async fn copy(pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Result<Summary, Failure> {
     let (mut pieces, mut reader) = (ReadAhead::new(pieces), Reader::without_state());
     while let Some(piece) = pieces.next().await? {
         reader.push(&piece).map_err(invalid)?;
@@ -158,9 +158,9 @@ async fn copy(pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Resul
 /// With `--json`, a refusal ends with a line of JSON, from which `kubectl quorate` reads the code.
 async fn header_of_node(args: &BackupArgs) -> Result<Header, Failure> {
     let (server, path) = (args.server.server(ADMIN_PORT)?, format!("/v1/backup?stale={}&dryRun=true", args.stale));
-    let (status, body) = server.call(Method::GET, &path, Bytes::new(), BEGIN_TIMEOUT).await.map_err(Failure::Failed)?;
+    let (status, body) = server.call(Method::GET, &path, Bytes::new(), BEGIN_TIMEOUT).await?;
     if status.is_success() {
-        return parse(&server, &body).map_err(Failure::Failed);
+        return Ok(parse(&server, &body)?);
     }
     let received = ReceivedError::parse(&body).unwrap_or_else(|| ReceivedError::new(format!("status {status}"), None));
     let text = no_backup(&server, status.as_u16(), &received.error);
@@ -190,11 +190,11 @@ async fn download(args: &BackupArgs) -> Result<Pieces, Failure> {
         })
     })?;
     let pieces = stream::try_unfold(download, async |mut download| {
-        let piece = download.piece().await.map_err(|error| reason(&error))?;
+        let piece = download.piece().await.map_err(CallError::NoResponse)?;
         Ok(piece.map(|piece| (piece, download)))
     });
     let server = server.to_string();
-    let interrupted = move |error| format!("nothing was saved, because {server} stopped sending: {error}; try again");
+    let interrupted = move |error| failure!("nothing was saved, because {server} stopped sending: {error}; try again");
     Ok(unless_silent(pieces.boxed()).map_err(interrupted).boxed())
 }
 
@@ -205,15 +205,14 @@ async fn read_directory(dir: &Path, may_salvage: bool) -> Result<(Header, Frozen
         result => return result,
     };
     let salvaged = Box::pin(salvage(dir)).await;
-    salvaged.map_err(|error| Failure::Failed(format!("cannot salvage {}: {error}", dir.display())))?.ok_or(failure)
+    salvaged.map_err(|error| failure!("cannot salvage {}: {error}", dir.display()))?.ok_or(failure)
 }
 
 async fn read_intact(dir: &Path) -> Result<(Header, Frozen), Failure> {
     let identity = read_identity(dir).map_err(Failure::of)?;
-    let unused =
-        || Failure::Failed(format!("{} has no state of a cluster; give the data directory of a member", dir.display()));
+    let unused = || failure!("{} has no state of a cluster; give the data directory of a member", dir.display());
     let (cluster, node) = identity.and_then(|identity| Some((identity.cluster?, identity.name))).ok_or_else(unused)?;
-    let (last, state) = stopped_node::replayed(dir, None).await.map_err(Failure::Failed)?;
+    let (last, state) = stopped_node::replayed(dir, None).await?;
     let last = last.filter(|_| state.settings().is_bootstrapped()).ok_or_else(unused)?;
     Ok((Header::new(cluster, node, last, &state, Date(Tokio::wall_clock())), state.freeze()))
 }

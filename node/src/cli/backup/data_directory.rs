@@ -12,25 +12,29 @@ use quorate_node_replica::consensus::{RESTORED_AT, store_snapshot};
 use quorate_node_storage::{Disk, Identity, OpenError, create_private_folder, read_identity};
 
 use super::stop_signals::{STOPPED, StopSignals};
+use crate::cli::Failure;
 
 const UNFINISHED: &str = "a restore into this directory was interrupted; run `ratelimiter restore` again";
 /// An empty file system has it.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Succeeds if the directory is absent, is empty, or has only an interrupted restore. Returns whether it exists.
-pub(super) fn check_unused(dir: &Path) -> Result<bool, String> {
+pub(super) fn check_unused(dir: &Path) -> Result<bool, Failure> {
     match entries(dir) {
         Ok(entries) if entries.is_empty() || read_identity(dir).ok().flatten().is_some_and(is_unfinished) => Ok(true),
         Ok(_) => Err(not_empty(dir)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(format!("cannot read {}: {error}; give an empty or absent directory", dir.display())),
+        Err(error) => Err(failure!("cannot read {}: {error}; give an empty or absent directory", dir.display())),
     }
 }
 
 /// After a failure, the directory is empty or absent.
-pub(super) async fn create(dir: &Path, state: Frozen) -> Result<(), String> {
+pub(super) async fn create(dir: &Path, state: Frozen) -> Result<(), Failure> {
     let failed = |error: &dyn std::error::Error| {
-        format!("cannot write {}: {error}; nothing was restored. Check the path and the free disk space", dir.display())
+        failure!(
+            "cannot write {}: {error}; nothing was restored. Check the path and the free disk space",
+            dir.display()
+        )
     };
     let existed = check_unused(dir)?;
     create_private_folder(dir).map_err(|error| failed(&error))?;
@@ -49,7 +53,7 @@ pub(super) async fn create(dir: &Path, state: Frozen) -> Result<(), String> {
     }
     let node = former.map_or_else(Tokio::random, |former| former.node);
     let written = StopSignals::listen()?.unless_stopped(Box::pin(write(&disk, node, state))).await;
-    let result = written.map_or_else(|| Err(STOPPED.to_owned()), |written| written.map_err(|error| failed(&error)));
+    let result = written.map_or_else(|| Err(Failure::of(STOPPED)), |written| written.map_err(|error| failed(&error)));
     if result.is_err() {
         clear(dir, existed);
     }
@@ -70,8 +74,8 @@ fn is_unfinished(identity: Identity) -> bool {
     identity.refused.is_some_and(|reason| reason == UNFINISHED)
 }
 
-fn not_empty(dir: &Path) -> String {
-    format!("{} is not empty, and nothing was changed; give an empty or absent directory", dir.display())
+fn not_empty(dir: &Path) -> Failure {
+    failure!("{} is not empty, and nothing was changed; give an empty or absent directory", dir.display())
 }
 
 fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {

@@ -21,7 +21,7 @@ use crate::cli::Failure;
 const PIECE_BYTES: usize = 1 << 20;
 
 /// The bytes of a backup. The errors are complete messages.
-pub(super) type Pieces = BoxStream<'static, Result<Bytes, String>>;
+pub(super) type Pieces = BoxStream<'static, Result<Bytes, Failure>>;
 
 #[derive(Clone)]
 pub(super) enum Location {
@@ -40,13 +40,13 @@ pub(super) enum Target {
 impl Target {
     pub fn parse(path: &Path) -> Result<Self, Failure> {
         let text = path.to_string_lossy();
-        let invalid = |error: String| Failure::Invalid(vec![format!("{text}: {error}")]);
+        let invalid = |error: &dyn fmt::Display| Failure::Invalid(vec![format!("{text}: {error}")]);
         let (location, is_series) = match text.split_once("://") {
             Some(("s3", rest)) => {
                 let variables = S3Variables::read(std::env::vars_os()).map_err(Failure::Invalid)?;
-                (Location::S3(Object::parse(rest, variables).map_err(invalid)?), !rest.contains('/'))
+                (Location::S3(Object::parse(rest, variables).map_err(|error| invalid(&error))?), !rest.contains('/'))
             }
-            Some(_) => return Err(invalid("is not a supported URL; use s3://BUCKET/KEY, or a path".to_owned())),
+            Some(_) => return Err(invalid(&"is not a supported URL; use s3://BUCKET/KEY, or a path")),
             None if text == "-" => (Location::Pipe, false),
             None => (Location::Local(path.to_owned()), path.is_dir()),
         };
@@ -77,16 +77,16 @@ impl Location {
     }
 
     /// What went wrong with this location, and what to check.
-    fn failed(&self, verb: &str, error: impl fmt::Display) -> String {
+    fn failed(&self, verb: &str, error: impl fmt::Display) -> Failure {
         let remedy = match self {
             Self::Pipe => "",
             Self::Local(_) => "; check the path, its permissions and the free disk space",
             Self::S3(_) => "; check the name, AWS_ENDPOINT_URL, AWS_REGION, the credentials and the CA (SSL_CERT_FILE)",
         };
-        format!("cannot {verb} {self}: {}{remedy}", crate::cli::output::escaped(error.to_string().trim_end()))
+        failure!("cannot {verb} {self}: {}{remedy}", crate::cli::output::escaped(error.to_string().trim_end()))
     }
 
-    pub async fn names(&self) -> Result<Vec<String>, String> {
+    pub async fn names(&self) -> Result<Vec<String>, Failure> {
         match self {
             Self::Pipe => Ok(Vec::new()),
             Self::Local(dir) => local_names(dir).map_err(|error| self.failed("list", error)),
@@ -94,7 +94,7 @@ impl Location {
         }
     }
 
-    pub async fn delete(&self) -> Result<(), String> {
+    pub async fn delete(&self) -> Result<(), Failure> {
         match self {
             Self::Pipe => Ok(()),
             Self::Local(path) => fs::remove_file(path).map_err(|error| self.failed("delete", error)),
@@ -102,7 +102,7 @@ impl Location {
         }
     }
 
-    pub async fn read(&self) -> Result<Pieces, String> {
+    pub async fn read(&self) -> Result<Pieces, Failure> {
         let pieces = match self {
             Self::Pipe if io::stdin().is_terminal() => {
                 return Err(self.failed("read", "it is a terminal; redirect a file to it"));
@@ -120,14 +120,14 @@ impl Location {
     }
 
     /// A file in this series. Creates a directory that does not exist yet.
-    pub fn new_child(&self, name: &str) -> Result<Self, String> {
+    pub fn new_child(&self, name: &str) -> Result<Self, Failure> {
         if let Self::Local(dir) = self {
             create_private_folder(dir).map_err(|error| self.failed("create", error))?;
         }
         Ok(self.child(name))
     }
 
-    pub fn create(&self) -> Result<Writer, String> {
+    pub fn create(&self) -> Result<Writer, Failure> {
         let sink = match self {
             Self::Pipe if io::stdout().is_terminal() => {
                 Err(io::Error::other("it is a terminal; redirect it to a file"))
@@ -147,7 +147,7 @@ fn duplicate(stream: &impl AsFd) -> io::Result<File> {
 fn pieces_of(file: impl AsyncRead + Send + Unpin + 'static) -> Pieces {
     let pieces = stream::try_unfold(file, async |mut file| {
         let mut piece = Vec::with_capacity(PIECE_BYTES);
-        let read = file.read_buf(&mut piece).await.map_err(|error| error.to_string())?;
+        let read = file.read_buf(&mut piece).await.map_err(Failure::of)?;
         Ok((read > 0).then(|| (piece.into(), file)))
     });
     pieces.boxed()
@@ -157,7 +157,7 @@ fn pieces_of(file: impl AsyncRead + Send + Unpin + 'static) -> Pieces {
 pub(super) fn unless_silent(pieces: Pieces) -> Pieces {
     let pieces = stream::try_unfold(pieces, async |mut pieces| {
         let next = tokio::time::timeout(SILENCE_MAX, pieces.next()).await;
-        let piece = next.map_err(|_| format!("nothing has arrived for {SILENCE_MAX:?}"))?.transpose()?;
+        let piece = next.map_err(|_| failure!("nothing has arrived for {SILENCE_MAX:?}"))?.transpose()?;
         Ok(piece.map(|piece| (piece, pieces)))
     });
     pieces.boxed()
@@ -185,14 +185,14 @@ enum Sink {
 }
 
 impl Writer {
-    pub async fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub async fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         match &mut self.sink {
             Sink::File(file) => file.write(bytes).map_err(|error| self.location.failed("write", error)),
             Sink::S3(object) => object.write(bytes).await.map_err(|error| self.location.failed("write", error)),
         }
     }
 
-    pub async fn finish(&mut self) -> Result<(), String> {
+    pub async fn finish(&mut self) -> Result<(), Failure> {
         match &mut self.sink {
             Sink::File(file) => file.finish().map_err(|error| self.location.failed("write", error)),
             Sink::S3(object) => object.finish().await.map_err(|error| self.location.failed("write", error)),

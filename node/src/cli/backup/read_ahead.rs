@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::location::Pieces;
 use super::s3_connector::BYTES_PER_SECOND_MIN;
+use crate::cli::Failure;
 
 /// Enough for 17 minutes without any progress of the upload.
 const AHEAD_BYTES_MAX: usize = 64 << 20;
@@ -28,14 +29,14 @@ impl ReadAhead {
         Self { source: source.fuse(), ahead: VecDeque::new(), ahead_bytes: 0, next_read: Instant::now() }
     }
 
-    pub async fn next(&mut self) -> Result<Option<Bytes>, String> {
+    pub async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         let Some(piece) = self.ahead.pop_front() else { return self.read().await };
         self.ahead_bytes -= piece.len();
         Ok(Some(piece))
     }
 
     /// Reads ahead until `write` ends.
-    pub async fn during(&mut self, write: impl Future<Output = Result<(), String>>) -> Result<(), String> {
+    pub async fn during(&mut self, write: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
         let mut write = pin!(write);
         while !self.source.is_done() {
             let read = async {
@@ -51,7 +52,7 @@ impl ReadAhead {
             self.ahead.extend(piece);
             if self.ahead_bytes > AHEAD_BYTES_MAX {
                 let rate = BYTES_PER_SECOND_MIN >> 10;
-                return Err(format!(
+                return Err(failure!(
                     "nothing was saved: the storage accepts less than {rate} KiB/s; check its network"
                 ));
             }
@@ -59,7 +60,7 @@ impl ReadAhead {
         write.await
     }
 
-    async fn read(&mut self) -> Result<Option<Bytes>, String> {
+    async fn read(&mut self) -> Result<Option<Bytes>, Failure> {
         let piece = self.source.next().await.transpose()?;
         let bytes = piece.as_ref().map_or(0, Bytes::len) as u64;
         self.next_read = Instant::now() + Duration::from_micros(bytes * 1_000_000 / BYTES_PER_SECOND_MIN);
@@ -82,7 +83,7 @@ mod tests {
         let pieces = stream::iter(0..pieces).map(move |number| {
             let unread = std::mem::replace(&mut last, Instant::now()).elapsed();
             let piece = Bytes::from(number.to_be_bytes().repeat(128 << 10));
-            if unread < Duration::from_secs(30) { Ok(piece) } else { Err("the node has closed it".to_owned()) }
+            if unread < Duration::from_secs(30) { Ok(piece) } else { Err(Failure::of("the node has closed it")) }
         });
         ReadAhead::new(pieces.boxed())
     }
@@ -104,6 +105,6 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn storage_that_accepts_nothing_is_blamed_and_memory_is_bounded() {
-        assert!(node(300).during(pending()).await.unwrap_err().contains("the storage accepts less"));
+        assert!(node(300).during(pending()).await.unwrap_err().to_string().contains("the storage accepts less"));
     }
 }

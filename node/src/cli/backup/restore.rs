@@ -1,5 +1,6 @@
 //! `ratelimiter restore`: into a directory, or through a running node that is empty.
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -69,14 +70,14 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
     let target = Target::parse(&args.file)?;
     if let Target::Series(series) = &target
         && args.optional
-        && series::is_empty(series).await.map_err(Failure::Failed)?
+        && series::is_empty(series).await?
     {
         eprintln!("{series} has no backup, or does not exist; nothing was restored");
         return Err(Failure::Exited(NO_BACKUP));
     }
     let file = series::resolve(target).await?;
     let (header, pause_seconds) = if let Some(dir) = &args.data_dir {
-        let restored = Box::pin(into_directory(&file, dir, args)).await.map_err(Failure::Failed)?;
+        let restored = Box::pin(into_directory(&file, dir, args)).await?;
         println!(
             "restored {file} into {}; a node that starts there is the first member of a new cluster",
             dir.display()
@@ -84,7 +85,7 @@ pub async fn restore(args: &RestoreArgs) -> Result<(), Failure> {
         restored
     } else {
         let server = args.server.server(ADMIN_PORT)?;
-        let (header, answer) = into_node(&file, &server, args).await.map_err(Failure::Failed)?;
+        let (header, answer) = into_node(&file, &server, args).await?;
         let cluster = escaped(&answer.cluster_id.unwrap_or_default());
         if let Some(path) = &args.report {
             write_report(path, &file, &header, &cluster);
@@ -128,12 +129,10 @@ fn write_report(path: &Path, file: &Location, header: &Header, cluster: &str) {
     }
 }
 
-async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Result<(Header, RestoreAnswer), String> {
+async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Result<(Header, RestoreAnswer), Failure> {
     let progress = Progress::of(format!("restoring {file} into {server}"));
     let pause = args.lock_pause.map(|pause| format!("&lockPause={pause}")).unwrap_or_default();
     let (mut pieces, mut reader, mut unsent) = (file.read().await?, Reader::without_state(), BytesMut::new());
-    let with_hint =
-        |error: String| error + ". To restore a stopped node, give its empty data directory with --data-dir";
     let (mut offset, mut is_read) = (0, false);
     loop {
         let (wanted, timeout) =
@@ -141,7 +140,7 @@ async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Resu
         while !is_read && unsent.len() < wanted {
             let piece = pieces.try_next().await?;
             let read = if let Some(piece) = &piece { reader.push(piece) } else { reader.summary().map(drop) };
-            read.map_err(|error| format!("{file} {error}"))?;
+            read.map_err(|error| failure!("{file} {error}"))?;
             unsent.extend_from_slice(piece.as_deref().unwrap_or_default());
             is_read = piece.is_none();
         }
@@ -160,19 +159,25 @@ async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Resu
         match reader.header() {
             Some(header) if answer.cluster_id.is_some() => return Ok((header.clone(), answer)),
             _ if more => {}
-            _ => return Err(format!("{server} has received the whole backup, but has not started a cluster")),
+            _ => {
+                return Err(failure!("{server} has received the whole backup, but has not started a cluster"));
+            }
         }
     }
 }
 
+fn with_hint(error: impl Display) -> Failure {
+    failure!("{error}. To restore a stopped node, give its empty data directory with --data-dir")
+}
+
 /// Also returns the pause of locks in seconds.
-async fn into_directory(file: &Location, dir: &Path, args: &RestoreArgs) -> Result<(Header, u64), String> {
+async fn into_directory(file: &Location, dir: &Path, args: &RestoreArgs) -> Result<(Header, u64), Failure> {
     data_directory::check_unused(dir)?;
     let (summary, state) = load(file).await?;
     let pause = args.lock_pause.map(|pause| Duration::from_nanos(pause.as_nanos()));
     let Restored { state, pause_seconds } =
         backup_file::restore(&summary.header, state, args.members.into(), pause, Date(Tokio::wall_clock()))
-            .map_err(|error| format!("{file} cannot be restored: {error}"))?;
+            .map_err(|error| failure!("{file} cannot be restored: {error}"))?;
     let frozen = state.freeze();
     drop(state);
     let _progress = Progress::of(format!("writing {}", dir.display()));

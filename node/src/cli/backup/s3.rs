@@ -16,6 +16,7 @@ use object_store::{BackoffConfig, ClientOptions, MultipartId, ObjectStore as _, 
 
 use super::s3_connector::Connector;
 use super::s3_variables::{S3Variables, is_true};
+use crate::cli::Failure;
 
 /// All parts but the last have exactly this size, as some services require. S3 takes 10,000 parts.
 const PART_BYTES: usize = 8 << 20;
@@ -40,16 +41,16 @@ pub(super) struct Object {
 
 impl Object {
     /// Parses `BUCKET/KEY`.
-    pub fn parse(text: &str, S3Variables { builder, proxy }: S3Variables) -> Result<Self, String> {
+    pub fn parse(text: &str, S3Variables { builder, proxy }: S3Variables) -> Result<Self, Failure> {
         let (bucket, key) = text.split_once('/').unwrap_or((text, ""));
         if bucket.is_empty() || !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) {
-            return Err(format!("{bucket:?} is not a valid bucket; use s3://BUCKET/KEY"));
+            return Err(failure!("{bucket:?} is not a valid bucket; use s3://BUCKET/KEY"));
         }
-        let connector = Connector::new(proxy).map_err(|error| error.to_string())?;
+        let connector = Connector::new(proxy).map_err(Failure::of)?;
         let builder = builder.with_bucket_name(bucket).with_retry(RETRY).with_http_connector(connector);
-        let store = builder.clone().build().map_err(|error| error.to_string())?;
+        let store = builder.clone().build().map_err(Failure::of)?;
         let builder = Arc::new(builder.with_credentials(Arc::clone(store.credentials())));
-        let key = Path::parse(key).map_err(|error| error.to_string())?;
+        let key = Path::parse(key).map_err(Failure::of)?;
         Ok(Self { store, builder, bucket: bucket.to_owned(), key })
     }
 
@@ -76,15 +77,15 @@ impl Object {
     }
 
     /// The names of the objects directly below this prefix.
-    pub async fn names(&self) -> Result<Vec<String>, String> {
+    pub async fn names(&self) -> Result<Vec<String>, Failure> {
         let listed = tokio::time::timeout(LIST_TIMEOUT, self.store.list_with_delimiter(Some(&self.key))).await;
-        let listed = listed.map_err(|_| format!("the list has not ended within {LIST_TIMEOUT:?}"))?;
-        let listed = listed.map_err(|error| error.to_string())?;
+        let listed = listed.map_err(|_| failure!("the list has not ended within {LIST_TIMEOUT:?}"))?;
+        let listed = listed.map_err(Failure::of)?;
         Ok(listed.objects.iter().filter_map(|object| object.location.filename().map(str::to_owned)).collect())
     }
 
-    pub async fn read(&self) -> object_store::Result<BoxStream<'static, Result<bytes::Bytes, String>>> {
-        Ok(self.store.get(&self.key).await?.into_stream().map_err(|error| error.to_string()).boxed())
+    pub async fn read(&self) -> object_store::Result<BoxStream<'static, Result<bytes::Bytes, Failure>>> {
+        Ok(self.store.get(&self.key).await?.into_stream().map_err(Failure::of).boxed())
     }
 
     pub async fn delete(&self) -> object_store::Result<()> {

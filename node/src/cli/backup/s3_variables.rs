@@ -46,7 +46,7 @@ impl S3Variables {
             errors.extend(check(key, value, has_endpoint).err().map(|error| format!("{name} {error}")));
             builder = builder.with_config(key, value);
         }
-        errors.extend(check_credentials(&builder).err());
+        errors.extend(missing_credentials(&builder));
         let first = |names: [&str; 2]| names.into_iter().find_map(|name| given.get_key_value(name));
         let excluded = first(NO_PROXY).map_or("", |(_, value)| value);
         let proxy = first(PROXY).and_then(|(name, url)| {
@@ -108,12 +108,13 @@ pub(super) fn is_true(value: &str) -> bool {
     ["true", "1", "on", "yes", "y"].iter().any(|word| word.eq_ignore_ascii_case(value))
 }
 
-fn check_credentials(builder: &AmazonS3Builder) -> Result<(), String> {
+/// What to set, unless one source of credentials is complete.
+fn missing_credentials(builder: &AmazonS3Builder) -> Option<String> {
     let mut incomplete = None;
     for source in CREDENTIALS {
         let find = |is_set: bool| source.iter().find(|(key, _)| builder.get_config_value(key).is_some() == is_set);
         match (find(true), find(false)) {
-            (_, None) => return Ok(()),
+            (_, None) => return None,
             (Some((key, set)), Some((_, unset))) => {
                 incomplete.get_or_insert(format!("{set} is set, but {unset} is not; set both"));
                 // The library skips other incomplete sources, but not this one.
@@ -124,7 +125,7 @@ fn check_credentials(builder: &AmazonS3Builder) -> Result<(), String> {
             (None, _) => {}
         }
     }
-    Err(incomplete.unwrap_or_else(|| {
+    Some(incomplete.unwrap_or_else(|| {
         "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use IRSA, EKS Pod Identity or \
          AWS_METADATA_ENDPOINT"
             .to_owned()

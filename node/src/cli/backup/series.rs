@@ -57,25 +57,23 @@ pub(super) async fn resolve(target: Target) -> Result<Location, Failure> {
         Target::File(file) => return Ok(file),
         Target::Series(series) => series,
     };
-    let mut names = series.names().await.map_err(Failure::Failed)?;
+    let mut names = series.names().await?;
     names.retain(|name| is_backup(name));
     let (entries, mut unreadable) = read_headers(&series, &names).await;
     // It is most likely the newest, and an older state must not be restored by accident.
     if let Some(error) = names.iter().max().and_then(|last| unreadable.remove(last)) {
-        return Err(Failure::Failed(error));
+        return Err(error);
     }
     for error in unreadable.values() {
         eprintln!("warning: a backup is ignored: {error}");
     }
     newest(&entries).map(|entry| series.child(&entry.name)).ok_or_else(|| {
-        Failure::Failed(format!(
-            "{series} has no file with a name like quorate-TIME-CLUSTER{EXTENSION}; give the name of the backup"
-        ))
+        failure!("{series} has no file with a name like quorate-TIME-CLUSTER{EXTENSION}; give the name of the backup")
     })
 }
 
 /// Whether a directory has no backup under any name. The first backup creates its directory, so one that does not exist is empty.
-pub(super) async fn is_empty(series: &Location) -> Result<bool, String> {
+pub(super) async fn is_empty(series: &Location) -> Result<bool, Failure> {
     // Without the `/` at its end, so that a link to a volume that is not mounted is not missing.
     let is_missing = |dir: &Path| {
         dir.components().as_path().symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
@@ -88,7 +86,7 @@ pub(super) async fn is_empty(series: &Location) -> Result<bool, String> {
 
 /// Deletes all but the `keep` newest backups of the cluster of `written`, which itself always stays. Backups of other clusters
 /// stay too: a cluster that was started empty by mistake must not delete those of its predecessor.
-pub(super) async fn prune(series: &Location, written: &str, keep: usize) -> Result<(), String> {
+pub(super) async fn prune(series: &Location, written: &str, keep: usize) -> Result<(), Failure> {
     let (own, others): (Vec<_>, Vec<_>) =
         series.names().await?.into_iter().partition(|name| cluster_of(name) == cluster_of(written));
     let (entries, unreadable) = read_headers(series, &own).await;
@@ -103,7 +101,7 @@ pub(super) async fn prune(series: &Location, written: &str, keep: usize) -> Resu
 }
 
 /// Also returns what is wrong with the other files, by their names.
-async fn read_headers(series: &Location, names: &[String]) -> (Vec<Entry>, BTreeMap<String, String>) {
+async fn read_headers(series: &Location, names: &[String]) -> (Vec<Entry>, BTreeMap<String, Failure>) {
     let (mut entries, mut unreadable) = (Vec::new(), BTreeMap::new());
     let mut reads = stream::iter(names.to_vec())
         .map(|name| async move { (read_header(&series.child(&name)).await, name) })
@@ -117,7 +115,7 @@ async fn read_headers(series: &Location, names: &[String]) -> (Vec<Entry>, BTree
     (entries, unreadable)
 }
 
-async fn read_header(file: &Location) -> Result<Header, String> {
+async fn read_header(file: &Location) -> Result<Header, Failure> {
     let (mut pieces, mut reader) = (file.read().await?, Reader::without_state());
     while let Some(piece) = pieces.try_next().await? {
         let pushed = reader.push(&piece);
@@ -125,9 +123,9 @@ async fn read_header(file: &Location) -> Result<Header, String> {
         if let Some(header) = reader.header() {
             return Ok(header.clone());
         }
-        pushed.map_err(|error| format!("{file} {error}"))?;
+        pushed.map_err(|error| failure!("{file} {error}"))?;
     }
-    Err(format!("{file} {}", BackupError::Truncated(reader.bytes())))
+    Err(failure!("{file} {}", BackupError::Truncated(reader.bytes())))
 }
 
 /// Each cluster has its own log, so only its last backup competes. That loses to a cluster that was restored from it. Among the

@@ -2,6 +2,8 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::cli::Failure;
+
 pub(super) const STOPPED: &str = "stopped by a signal; nothing was written";
 
 /// Once this exists, SIGINT and SIGTERM never end the process, so everything that waits must go through it.
@@ -11,8 +13,8 @@ pub(super) struct StopSignals {
 }
 
 impl StopSignals {
-    pub fn listen() -> Result<Self, String> {
-        let listen = |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
+    pub fn listen() -> Result<Self, Failure> {
+        let listen = |kind| signal(kind).map_err(|error| failure!("cannot listen for signals: {error}"));
         Ok(Self { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
     }
 

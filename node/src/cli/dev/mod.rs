@@ -84,7 +84,7 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), Failure> {
             Ok(node) => running.push(node),
             Err(error) => {
                 join_all(running.into_iter().map(ChildNode::end)).await;
-                return Err(Failure::Failed(format!("cannot start {}: {error}", member.name)));
+                return Err(failure!("cannot start {}: {error}", member.name));
             }
         }
     }
@@ -95,7 +95,7 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), Failure> {
             biased;
             _ = interrupt.recv() => break Ok(()),
             _ = terminate.recv() => break Ok(()),
-            (how, ..) = &mut ended => break Err(Failure::Failed(format!("{how}; stopping the others"))),
+            (how, ..) = &mut ended => break Err(failure!("{how}; stopping the others")),
             () = announce(&members, policies.len(), &data, args.secure), if !is_announced => is_announced = true,
         }
     };
@@ -137,10 +137,10 @@ async fn check_ports(members: &[LocalNode]) -> Result<(), Failure> {
                 let text = format!("{port} is in use: Redis may be running; choose another port with --redis-port");
                 return Err(Failure::Failed(text));
             }
-            return Err(Failure::Failed(format!(
+            return Err(failure!(
                 "{port} is in use: another `ratelimiter dev` may be running; stop it first, or choose other ports \
                  with --port"
-            )));
+            ));
         }
     }
     Ok(())

@@ -30,13 +30,13 @@ pub(super) async fn ask(
         .extend_pairs(costs.iter().map(|(unit, cost)| (format!("cost.{unit}"), cost.to_string())))
         .finish();
     let answer = server.with_progress(server.get(&format!("/v1/explain?{query}"))).await;
-    let answer: ExplainAnswer = read(server, answer.map_err(Failure::Failed)?)?;
+    let answer: ExplainAnswer = read(server, answer?)?;
     if answer.binding.is_some() {
         return Ok(answer);
     }
     // The node has read the parameter as an entry of a descriptor.
     let subject = if kind == "route" { "binding for the route" } else { "binding" };
-    Err(Failure::Failed(format!("there is no {subject} {name}, or {server} is older than version 0.4")))
+    Err(failure!("there is no {subject} {name}, or {server} is older than version 0.4"))
 }
 
 /// The binding with its keys and costs, after an empty line.

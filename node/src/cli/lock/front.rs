@@ -25,7 +25,7 @@ const SIGNALS_MAX: usize = 64;
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
 pub(in crate::cli) async fn run() -> Result<(), Failure> {
-    let failed = |error| Failure::Failed(format!("cannot start the process that renews the lock: {error}"));
+    let failed = |error| failure!("cannot start the process that renews the lock: {error}");
     let status = supervisor_status().await.map_err(failed)?;
     let Some(number) = status.terminating_signal() else {
         return Failure::of_exit_code(status.exit_status().and_then(|code| u8::try_from(code).ok()).unwrap_or(1));

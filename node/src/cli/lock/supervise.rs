@@ -60,13 +60,13 @@ enum Stage {
 pub(in crate::cli) async fn run(socket: &str, args: &LockArgs) -> Result<(), Failure> {
     let ttl = duration(args.ttl);
     check(args)?;
-    let failed = |error| Failure::Failed(format!("cannot supervise the command: {error}"));
+    let failed = |error| failure!("cannot supervise the command: {error}");
     let mut supervisor = Supervisor::new(socket, args, ttl).await.map_err(failed)?;
     // A token may come through a pipe that stays empty, and signals must end that wait.
     let server = args.server.clone();
     let server = tokio::task::spawn_blocking(move || server.server(DATA_PORT));
     let end = match supervisor.unless_signaled(server).await {
-        Ok(server) => supervisor.run(&server.map_err(Failure::of)??.into_client().map_err(Failure::Failed)?).await,
+        Ok(server) => supervisor.run(&server.map_err(Failure::of)??.into_client()?).await,
         Err(end) => end,
     };
     supervisor.messages.flush().await;

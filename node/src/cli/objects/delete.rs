@@ -31,8 +31,8 @@ pub(in crate::cli) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
 async fn delete(server: &Server, kind: Kind, name: &PolicyName) -> Result<(), Failure> {
     let path = kind.path(name);
     // The API deletes a misspelt name without an error. But a token may have the role `policy` alone, and read nothing.
-    server.find_ready().await.map_err(Failure::Failed)?;
-    let (found, _) = server.get(path.as_str()).await.map_err(Failure::Failed)?;
+    server.find_ready().await?;
+    let (found, _) = server.get(path.as_str()).await?;
     if found == StatusCode::NOT_FOUND {
         return Err(kind.not_found(name));
     }
@@ -42,9 +42,9 @@ async fn delete(server: &Server, kind: Kind, name: &PolicyName) -> Result<(), Fa
         let batch = json!({"owner": "api", "put": [], "delete": [policy_ref(name)]});
         answer = server.post("/v1/overrides:batch", batch.to_string().into()).await;
     }
-    let answer = answer.map_err(Failure::Failed)?;
+    let answer = answer?;
     if matches!(answer.0, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) {
-        return Err(Failure::Failed(format!("{server} is a data port; use the admin port, by default 100 higher")));
+        return Err(failure!("{server} is a data port; use the admin port, by default 100 higher"));
     }
     warn(&texts(&read::<Applied>(server, answer)?.warnings));
     println!("deleted {}{}", kind.label(name), if found.is_success() { "" } else { ", if it existed" });

@@ -54,8 +54,8 @@ async fn names(server: &Server, kind: Kind) -> Result<Vec<String>, Failure> {
 
 /// The object without what the cluster adds: its owner, revision and status.
 async fn document(server: &Server, kind: Kind, name: &PolicyName) -> Result<String, Failure> {
-    server.find_ready().await.map_err(Failure::Failed)?;
-    let answer = server.get(kind.path(name).as_str()).await.map_err(Failure::Failed)?;
+    server.find_ready().await?;
+    let answer = server.get(kind.path(name).as_str()).await?;
     if answer.0 == StatusCode::NOT_FOUND {
         return Err(kind.not_found(name));
     }

@@ -42,7 +42,7 @@ impl Kind {
     }
 
     fn not_found(self, name: &PolicyName) -> Failure {
-        Failure::Failed(format!("there is no {}; `ratelimiter get {}` lists all", self.label(name), self.plural()))
+        failure!("there is no {}; `ratelimiter get {}` lists all", self.label(name), self.plural())
     }
 }
 

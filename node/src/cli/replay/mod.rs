@@ -9,13 +9,13 @@ use std::path::PathBuf;
 
 use quorate_access_log::{Field, Normalizers, Options, Progress, REQUESTS_MAX};
 use quorate_api::PolicyFiles;
+use quorate_command_line::LineFormat;
 use quorate_limits::Enforcement;
 use quorate_node_server::{normalized_address, normalized_host};
 
 use self::report::Report;
 use self::tally::Tally;
 use self::traffic::{Traffic, keys_of};
-use super::accounts::LineFormat;
 use super::evaluator::{BATCH_MAX, Evaluator, EvaluatorError};
 use super::output::print_body;
 use super::validate::{read_to_evaluate, warn};

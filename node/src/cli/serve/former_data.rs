@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_node_storage::{Identity, OpenError, lock_for_reading, read_identity};
 
+use crate::cli::Failure;
 use crate::config::DataDirSource;
 
 /// The most directories that the error names.
@@ -38,7 +39,7 @@ impl StartingNode<'_> {
     ///
     /// # Errors
     /// Where the data is, and how to use or ignore it.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), Failure> {
         if has_identity(self.data_dir) {
             return Ok(());
         }
@@ -65,7 +66,7 @@ impl StartingNode<'_> {
             let more = format!("{} more", paths.len() - NAMED_MAX);
             paths.splice(NAMED_MAX.., [more]);
         }
-        Err(format!(
+        Err(failure!(
             "this node would start without data in {}, but there is data in {}; its host name, NODE_ID or DATA_DIR may \
              have changed. To use that data, set {example}. To start without it, {to_start_empty}",
             self.data_dir.display(),

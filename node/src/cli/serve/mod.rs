@@ -52,7 +52,7 @@ use signals::{SignalAction, Signals};
 use start::RunningNode;
 
 pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
-    let no_signals = |error| Failure::Failed(format!("cannot listen for signals: {error}"));
+    let no_signals = |error| failure!("cannot listen for signals: {error}");
     // Reading the policies can take seconds. A reload waits for that, while the other signals still end the process.
     let hang_up = signal(SignalKind::hangup()).map_err(no_signals)?;
     // Private keys are in memory. If the limit cannot be set, there is no better answer than to continue.
@@ -83,12 +83,11 @@ pub(super) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let metrics = Arc::new(Metrics::new().map_err(Failure::of)?);
     let security =
         Security::load(&settings.security, &metrics).map_err(|error| Failure::Invalid(vec![error.to_string()]))?;
-    let threads = ClientThreads::start(settings.client_threads)
-        .map_err(|error| Failure::Failed(format!("cannot start threads: {error}")))?;
+    let threads =
+        ClientThreads::start(settings.client_threads).map_err(|error| failure!("cannot start threads: {error}"))?;
     metrics.client_threads.set(threads.handle.metrics().num_workers().try_into().unwrap_or(i64::MAX));
     let budget = ConnectionBudget::reserve(settings.connections_max);
-    let running =
-        RunningNode::start(&settings, &security, raft, budget.peers, discovery).await.map_err(Failure::Failed)?;
+    let running = RunningNode::start(&settings, &security, raft, budget.peers, discovery).await?;
     let node = &running.node;
     if let Some(policies) = policies {
         policy_files::await_in_force(node, policies);
@@ -258,5 +257,5 @@ fn restart() -> Failure {
         Ok(program) => Command::new(program).arg0(name).args(arguments).exec(),
         Err(error) => error,
     };
-    Failure::Failed(format!("the node could not restart itself: {error}; start it again"))
+    failure!("the node could not restart itself: {error}; start it again")
 }

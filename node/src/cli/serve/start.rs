@@ -21,6 +21,7 @@ use tokio::task::JoinHandle;
 use super::former_data::StartingNode;
 use super::saved_addresses;
 use super::security::Security;
+use crate::cli::Failure;
 use crate::config::Settings;
 
 /// How long to wait until another process releases the data folder: the drain of a node without running responses.
@@ -45,10 +46,10 @@ impl RunningNode {
         raft: TcpListener,
         raft_connections_max: usize,
         discovery: UdpDatagrams,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Failure> {
         let names = saved_addresses::load(&settings.data_dir);
         let contacts = DnsContacts::new(settings.contacts.clone(), settings.dns_server)
-            .map_err(|error| format!("cannot resolve CLUSTERS: {error}"))?
+            .map_err(|error| failure!("cannot resolve CLUSTERS: {error}"))?
             .with_cache(Arc::clone(&names));
         let options =
             NodeOptions { gossip_keys: security.gossip_keys.clone(), ..options(settings, &contacts, &names).await? };
@@ -65,7 +66,7 @@ impl RunningNode {
         let volume = Arc::clone(&disk.volume);
         let node = on_tokio::start(options, disk, transport, Arc::new(discovery), Arc::new(contacts))
             .await
-            .map_err(|error| format!("the node cannot start on {}: {error}", settings.data_dir.display()))?;
+            .map_err(|error| failure!("the node cannot start on {}: {error}", settings.data_dir.display()))?;
         let (stop_answering, stopped) = oneshot::channel();
         let service = on_tokio::service(Arc::clone(&node));
         let (tls, refused) = (security.peers.clone(), security.refused.clone());
@@ -86,14 +87,14 @@ impl RunningNode {
 
 /// Opens the data folder. If another process has locked it, waits for that one: a pod that was force-deleted keeps
 /// draining while its replacement starts. Exiting would only cause restarts with a growing back-off.
-async fn open(data_dir: &Path, within: Duration) -> Result<(Disk, DirectoryLock), String> {
+async fn open(data_dir: &Path, within: Duration) -> Result<(Disk, DirectoryLock), Failure> {
     let until = Instant::now() + within;
     let mut is_logged = false;
     loop {
         let folder = data_dir.to_owned();
         // Reading the log may take seconds.
         let opened = tokio::task::spawn_blocking(move || Disk::open(&folder)).await;
-        match opened.map_err(|error| error.to_string())? {
+        match opened.map_err(Failure::of)? {
             Err(error @ OpenError::InUse(_)) if Instant::now() < until => {
                 if !is_logged {
                     tracing::warn!("waiting up to {} s for the data folder: {error}", within.as_secs());
@@ -101,12 +102,12 @@ async fn open(data_dir: &Path, within: Duration) -> Result<(Disk, DirectoryLock)
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
-            opened => return opened.map_err(|error| error.to_string()),
+            opened => return opened.map_err(Failure::of),
         }
     }
 }
 
-async fn options(settings: &Settings, contacts: &DnsContacts, names: &Arc<NameCache>) -> Result<NodeOptions, String> {
+async fn options(settings: &Settings, contacts: &DnsContacts, names: &Arc<NameCache>) -> Result<NodeOptions, Failure> {
     let listen = &settings.listen;
     let (host, ip) = if let Some(host) = &settings.advertise_host {
         (host.clone(), resolve(host, listen.raft, names).await?)
@@ -114,7 +115,7 @@ async fn options(settings: &Settings, contacts: &DnsContacts, names: &Arc<NameCa
         // A specific address needs no route, and so no wait for DNS.
         let known = if listen.discovery.ip().is_unspecified() { contacts.resolve().await } else { Vec::new() };
         let ip = advertise_host(listen.discovery.ip(), &settings.contacts, &known)
-            .map_err(|error| format!("cannot detect the address at which other nodes reach this one: {error}"))?;
+            .map_err(|error| failure!("cannot detect the address at which other nodes reach this one: {error}"))?;
         (ip.to_string(), ip)
     };
     Ok(NodeOptions {
@@ -133,10 +134,10 @@ async fn options(settings: &Settings, contacts: &DnsContacts, names: &Arc<NameCa
 }
 
 /// The first address of `host` in the address family of `bound`, or in any family if that is `::`.
-async fn resolve(host: &str, bound: SocketAddr, names: &Arc<NameCache>) -> Result<IpAddr, String> {
+async fn resolve(host: &str, bound: SocketAddr, names: &Arc<NameCache>) -> Result<IpAddr, Failure> {
     let is_every = bound.is_ipv6() && bound.ip().is_unspecified();
     let name = host_and_port(host, bound.port());
-    let unresolved = |error| format!("ADVERTISE_HOST {host:?} does not resolve: {error}; set an address");
+    let unresolved = |error| failure!("ADVERTISE_HOST {host:?} does not resolve: {error}; set an address");
     let mut found = names.resolve_host(&name).await.map_err(unresolved)?;
     // A saved address may be from before the node moved, and would be advertised until its next start.
     if !found.iter().any(|address| UdpSocket::bind((address.ip(), 0)).is_ok()) {
@@ -147,7 +148,7 @@ async fn resolve(host: &str, bound: SocketAddr, names: &Arc<NameCache>) -> Resul
         .find(|address| is_every || address.is_ipv4() == bound.is_ipv4())
         .map(|address| address.ip().to_canonical())
         .ok_or_else(|| {
-            format!("ADVERTISE_HOST {host:?} has no address of the same IP version as BIND_HOST, {}", bound.ip())
+            failure!("ADVERTISE_HOST {host:?} has no address of the same IP version as BIND_HOST, {}", bound.ip())
         })
 }
 
@@ -166,7 +167,7 @@ mod tests {
     async fn start_waits_for_a_process_that_uses_the_data_folder() {
         let folder = tempfile::tempdir().unwrap();
         let (disk, lock) = Disk::open(folder.path()).unwrap();
-        let refused = open(folder.path(), Duration::ZERO).await.map(drop).unwrap_err();
+        let refused = open(folder.path(), Duration::ZERO).await.map(drop).unwrap_err().to_string();
         assert!(refused.contains("is in use by another process"), "{refused}");
         let path = folder.path().to_owned();
         let mut opening = tokio::spawn(async move { open(&path, LOCK_TIMEOUT).await });
@@ -184,7 +185,7 @@ mod tests {
             ("::1", "0.0.0.0:1", Err("\"::1\" has no address of the same IP version as BIND_HOST, 0.0.0.0")),
         ] {
             let found = resolve(host, bound.parse().unwrap(), &Arc::default()).await;
-            let expected = expected.map(|ip| ip.parse().unwrap()).map_err(|text| format!("ADVERTISE_HOST {text}"));
+            let expected = expected.map(|ip| ip.parse().unwrap()).map_err(|text| failure!("ADVERTISE_HOST {text}"));
             assert_eq!(found, expected);
         }
     }
