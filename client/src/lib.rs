@@ -57,6 +57,7 @@ mod nodes;
 mod notice;
 mod origin;
 mod outage;
+mod outage_state;
 mod period;
 mod pool;
 mod probes;

@@ -1,7 +1,4 @@
-//! Whether a client that fails open suspects an outage, or knows of one. It sends nothing, and reads no clock.
-//!
-//! An attempt without a decision raises a suspicion, and any sign that the cluster decides ends it. A timer runs
-//! meanwhile, which starts the probes. Only that timer makes an outage known, so none is known without probes.
+//! Shares an [`OutageState`] between the calls and the task that starts probes. It wakes waiting calls, and logs.
 
 use std::time::Duration;
 
@@ -10,40 +7,20 @@ use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::time::Instant;
 
-const PROBE_EVERY: Duration = Duration::from_millis(250);
-/// Longer than an election takes.
-const KNOWN_AFTER_MIN: Duration = Duration::from_millis(3500);
-/// A client with a long deadline wants to wait, so it knows of an outage only this long before that has passed.
-const KNOWN_BEFORE_DEADLINE: Duration = Duration::from_millis(1500);
-/// A timer that is later than this was paused, so the time since says nothing about the cluster.
-const LATENESS_MAX: Duration = Duration::from_secs(2);
-/// How long probes continue without a call.
-const IDLE_MAX: Duration = Duration::from_mins(1);
+use crate::outage_state::{OutageAction, OutageEvent, OutagePhase, OutageState};
 
 pub(crate) struct Outage {
-    known_after: Duration,
-    state: Mutex<State>,
+    watch: Mutex<OutageWatch>,
     became_known: Notify,
 }
 
-#[derive(Default)]
-struct State {
-    suspicion: Option<Suspicion>,
-    /// It outlives a suspicion until its next tick, so that short suspicions do not each start a task.
-    timer: Option<Timer>,
-    timers_started: u64,
+struct OutageWatch {
+    state: OutageState,
+    timer_number: u64,
     /// What probes name. A token may be valid for some domains only.
     domain: String,
     /// When the last call got a decision, in `domain`.
     decided: Option<Instant>,
-    is_closed: bool,
-}
-
-struct Suspicion {
-    since: Instant,
-    next_probe: Instant,
-    last_call: Instant,
-    is_known: bool,
 }
 
 /// The next tick of the task that starts probes.
@@ -61,128 +38,100 @@ pub(crate) struct Tick {
     pub next: Timer,
 }
 
-impl Timer {
-    fn is_stale(self, now: Instant) -> bool {
-        now > self.due + LATENESS_MAX
-    }
-}
-
-impl Suspicion {
-    fn new(now: Instant) -> Self {
-        Self { since: now, next_probe: now + PROBE_EVERY, last_call: now, is_known: false }
-    }
-}
-
-impl State {
-    fn forget(&mut self) {
-        (self.suspicion, self.timer) = (None, None);
-    }
-
-    fn forget_if_stale(&mut self, now: Instant) {
-        if self.timer.is_some_and(|timer| timer.is_stale(now)) {
-            self.forget();
+impl OutageWatch {
+    /// The runtime of a suspended task may never run again, so calls do not rely on its next tick.
+    fn abandon_suspended_timer(&mut self, now: Instant) {
+        if self.state.was_suspended(now) {
+            self.state.step(OutageEvent::TimerLost, now);
+            self.timer_number += 1;
         }
+    }
+
+    fn timer_for(&self, actions: &[OutageAction]) -> Option<Timer> {
+        let due = self.state.tick_at.filter(|_| actions.contains(&OutageAction::SetTimer))?;
+        Some(Timer { number: self.timer_number, due })
     }
 }
 
 impl Outage {
     /// For a client with this deadline.
     pub fn new(deadline: Duration) -> Self {
-        let known_after = deadline.saturating_sub(KNOWN_BEFORE_DEADLINE).max(KNOWN_AFTER_MIN);
-        Self { known_after, state: Mutex::default(), became_known: Notify::new() }
+        let state = OutageState::new(deadline, Instant::now());
+        let watch = OutageWatch { state, timer_number: 0, domain: String::new(), decided: None };
+        Self { watch: Mutex::new(watch), became_known: Notify::new() }
     }
 
     /// Notes a new call. Returns a future that completes when an outage becomes known, or `None` if one already is.
     pub fn begin_call(&self, now: Instant) -> Option<Notified<'_>> {
-        let mut state = self.state.lock();
-        state.forget_if_stale(now);
-        if let Some(suspicion) = &mut state.suspicion {
-            suspicion.last_call = now;
-            if suspicion.is_known {
-                return None;
-            }
-        }
-        Some(self.became_known.notified())
+        let mut watch = self.watch.lock();
+        watch.abandon_suspended_timer(now);
+        watch.state.step(OutageEvent::Call, now);
+        (!watch.state.admits(now)).then(|| self.became_known.notified())
     }
 
     /// Notes that a call in this domain has trouble. If a timer is returned, the caller starts a task for it.
     pub fn suspect(&self, domain: &str, now: Instant) -> Option<Timer> {
-        let mut state = self.state.lock();
-        state.forget_if_stale(now);
-        if state.is_closed || state.suspicion.is_some() {
-            return None;
+        let mut watch = self.watch.lock();
+        watch.abandon_suspended_timer(now);
+        if watch.state.phase == OutagePhase::Normal {
+            // The client is not idle, even if this call has waited for quota for minutes.
+            watch.state.step(OutageEvent::Call, now);
+            if watch.decided.is_none() {
+                domain.clone_into(&mut watch.domain);
+            }
         }
-        state.suspicion = Some(Suspicion::new(now));
-        if state.decided.is_none() {
-            domain.clone_into(&mut state.domain);
-        }
-        if state.timer.is_some() {
-            return None;
-        }
-        state.timers_started += 1;
-        state.timer = Some(Timer { number: state.timers_started, due: now + PROBE_EVERY });
-        state.timer
+        let actions = watch.state.step(OutageEvent::Failure, now);
+        watch.timer_for(&actions)
     }
 
     /// Ends the suspicion. `decided` is the domain and the time of a decision that a call got.
     pub fn end(&self, decided: Option<(&str, Instant)>) {
-        let mut state = self.state.lock();
-        if let Some((domain, now)) = decided {
-            domain.clone_into(&mut state.domain);
-            state.decided = Some(now);
+        let now = decided.map_or_else(Instant::now, |(_, now)| now);
+        let mut watch = self.watch.lock();
+        if let Some((domain, _)) = decided {
+            domain.clone_into(&mut watch.domain);
+            watch.decided = Some(now);
         }
-        let was_known = state.suspicion.take().is_some_and(|suspicion| suspicion.is_known);
-        drop(state);
-        if was_known {
+        let actions = watch.state.step(OutageEvent::Answer, now);
+        drop(watch);
+        if actions.contains(&OutageAction::LogEnded) {
             tracing::info!("the outage has ended, and requests are sent to the nodes again");
         }
     }
 
     pub fn has_decision_since(&self, start: Instant) -> bool {
-        self.state.lock().decided.is_some_and(|decided| decided > start)
+        self.watch.lock().decided.is_some_and(|decided| decided > start)
     }
 
     /// Stops the probes for good.
     pub fn close(&self) {
-        let mut state = self.state.lock();
-        state.is_closed = true;
-        state.forget();
+        self.watch.lock().state.step(OutageEvent::Close, Instant::now());
     }
 
     /// Advances the time for a timer that is due. `None` ends its task.
     pub fn tick(&self, timer: Timer, now: Instant) -> Option<Tick> {
-        let mut guard = self.state.lock();
-        let state = &mut *guard;
-        if state.timer != Some(timer) {
+        let mut watch = self.watch.lock();
+        if timer.number != watch.timer_number {
             return None;
         }
-        let Some(suspicion) = state.suspicion.as_mut().filter(|it| now < it.last_call + IDLE_MAX) else {
-            state.forget();
-            return None;
-        };
-        if timer.is_stale(now) {
-            *suspicion = Suspicion { last_call: suspicion.last_call, ..Suspicion::new(now) };
-        }
-        let probe = (now >= suspicion.next_probe).then(|| state.domain.clone());
-        if probe.is_some() {
-            suspicion.next_probe = now + PROBE_EVERY;
-        }
-        let known_at = suspicion.since + self.known_after;
-        let becomes_known = now >= known_at && !std::mem::replace(&mut suspicion.is_known, true);
-        let due = if suspicion.is_known { suspicion.next_probe } else { suspicion.next_probe.min(known_at) };
-        let next = Timer { due, ..timer };
-        state.timer = Some(next);
+        let was_known = watch.state.admits(now);
+        let actions = watch.state.step(OutageEvent::Tick, now);
+        let next = watch.timer_for(&actions)?;
+        let becomes_known = !was_known && watch.state.admits(now);
+        let domain = watch.domain.clone();
+        let after = watch.state.known_after;
+        drop(watch);
         if becomes_known {
-            let domain = state.domain.clone();
-            drop(guard);
             self.became_known.notify_waiters();
+        }
+        if actions.contains(&OutageAction::LogBegan) {
             tracing::warn!(
                 domain,
-                after = ?self.known_after,
+                ?after,
                 "Quorate has an outage, so requests are admitted immediately and without a decision until it ends"
             );
         }
-        Some(Tick { probe, next })
+        Some(Tick { probe: actions.contains(&OutageAction::Probe).then_some(domain), next })
     }
 }
 
@@ -203,7 +152,8 @@ mod tests {
 
     impl Run {
         fn suspicious(deadline_seconds: u64) -> Self {
-            let (outage, start) = (Outage::new(Duration::from_secs(deadline_seconds)), Instant::now());
+            let outage = Outage::new(Duration::from_secs(deadline_seconds));
+            let start = Instant::now();
             let timer = outage.suspect("first", start);
             Self { outage, start, timer, probes: vec![] }
         }
@@ -240,7 +190,8 @@ mod tests {
     #[test]
     fn waiting_call_is_released_when_the_outage_becomes_known() {
         let Run { outage, start, timer, .. } = Run::suspicious(4);
-        let (mut released, mut timer) = (pin!(outage.begin_call(start).unwrap()), timer.unwrap());
+        let mut released = pin!(outage.begin_call(start).unwrap());
+        let mut timer = timer.unwrap();
         for _ in 0..14 {
             assert!(released.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
             timer = outage.tick(timer, timer.due).unwrap().next;
