@@ -95,7 +95,7 @@ func (c *Client) WithErrorCodes() *Client {
 // because nothing would renew the reservation. Other calls still work.
 func (c *Client) Close() {
 	c.close()
-	c.outage.forget()
+	c.outage.handle(eventClose)
 	for _, e := range c.nodes.endpoints {
 		e.pools.Load().closeIdle()
 	}

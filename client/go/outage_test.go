@@ -36,23 +36,23 @@ func (o *outageTest) check(domain string, status int, body string) result {
 	return receive(o.T, done)
 }
 
-func (o *outageTest) isSuspected() bool { return o.client.outage.suspicion.Load() != nil }
+func (o *outageTest) isSuspected() bool { return o.client.outage.isSuspected.Load() }
 func (o *outageTest) isKnown() bool     { return o.client.outage.signal.Load().known.Err() != nil }
 
 // change lets the test move the times of the suspicion.
-func (o *outageTest) change(change func(*suspicion)) {
+func (o *outageTest) change(change func(*outageState)) {
 	o.client.outage.mu.Lock()
 	defer o.client.outage.mu.Unlock()
-	change(o.client.outage.suspicion.Load())
+	change(&o.client.outage.state)
 }
 
 func (o *outageTest) makeKnown() {
 	await(o.T, "the outage is known", func() bool {
-		o.change(func(s *suspicion) { s.since = time.Now().Add(-time.Hour) })
+		o.change(func(s *outageState) { s.since = time.Now().Add(-time.Hour) })
 		return o.isKnown()
 	})
 	// The outage stays known even if the machine pauses the test.
-	o.change(func(s *suspicion) { s.timer.Stop(); s.tickAt = time.Now().Add(time.Hour) })
+	o.change(func(s *outageState) { s.tickAt = time.Now().Add(time.Hour) })
 }
 
 func TestKnownOutageReleasesWaitingCallsAndSendsNoNewOnes(t *testing.T) {
@@ -143,7 +143,7 @@ func TestOverdueNodeRaisesASuspicionOnlyWithAllow(t *testing.T) {
 		makeOverdue(c.nodes.all[0], 0)
 		startCheck(context.Background(), c, "a")
 		expectPath(t, fake, checkPath)
-		if isSuspected := c.outage.suspicion.Load() != nil; isSuspected != (choice == Allow) {
+		if isSuspected := c.outage.isSuspected.Load(); isSuspected != (choice == Allow) {
 			t.Errorf("choice %d: suspected: %v", choice, isSuspected)
 		}
 	}
@@ -152,7 +152,7 @@ func TestOverdueNodeRaisesASuspicionOnlyWithAllow(t *testing.T) {
 func TestCallAfterAPauseOfTheProcessAsksTheNodes(t *testing.T) {
 	o := startSuspicion(t)
 	o.makeKnown()
-	o.change(func(s *suspicion) { s.tickAt = time.Now().Add(-2 * timerLateMax) })
+	o.change(func(s *outageState) { s.tickAt = time.Now().Add(-2 * latenessMax) })
 	if o.check("a", 429, denied).Admitted {
 		t.Error("the check was admitted")
 	}
@@ -160,7 +160,7 @@ func TestCallAfterAPauseOfTheProcessAsksTheNodes(t *testing.T) {
 
 func TestIdleClientForgetsTheSuspicion(t *testing.T) {
 	o := startSuspicion(t)
-	o.change(func(s *suspicion) { s.lastCallAt = time.Now().Add(-forgetAfter) })
+	o.change(func(s *outageState) { s.calledAt = time.Now().Add(-idleMax) })
 	await(t, "it is forgotten", func() bool { return !o.isSuspected() })
 }
 

@@ -77,7 +77,10 @@ func TestKnownOutageAdmitsAFlood(t *testing.T) {
 	waiting := startRequest(context.Background(), c, Request{})
 	expectPath(t, fake, checkPath)
 	floodBriefly(c)
-	c.outage.signal.Load().raise()
+	c.outage.mu.Lock()
+	c.outage.state.phase, c.outage.state.tickAt = phaseKnown, time.Now().Add(time.Hour)
+	c.outage.step(eventCall)
+	c.outage.mu.Unlock()
 	for _, check := range []<-chan result{waiting, startRequest(context.Background(), c, Request{})} {
 		if got := receive(t, check); !got.Admitted {
 			t.Errorf("got %+v", got)
@@ -88,9 +91,9 @@ func TestKnownOutageAdmitsAFlood(t *testing.T) {
 func TestTimeWithoutAProcessorDoesNotMakeAnOutageKnown(t *testing.T) {
 	o := newClient(t, Config{OnUnavailable: Allow}, startFakeNode(t).url).outage
 	now := time.Now()
-	s := &suspicion{since: now.Add(-o.knownAfter), lastCallAt: now, tickAt: now.Add(-time.Second), timer: time.NewTimer(patience)}
-	o.suspicion.Store(s)
-	if o.tick(s) {
+	o.state.suspect(now.Add(-o.state.knownAfter))
+	o.state.calledAt, o.state.tickAt = now, now.Add(-time.Second)
+	if o.handle(eventTick); o.watch().Err() != nil {
 		t.Error("the outage is known")
 	}
 }
