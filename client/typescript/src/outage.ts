@@ -1,25 +1,16 @@
 // Finds out that the cluster is down, and that it is back, so that calls which fail open need not wait for it.
-//
-// A call without a decision raises a suspicion. Probes then ask the nodes in turn, and any decision ends the suspicion.
-// If it lasts longer than an election, the outage is known.
+// It gives an `OutageState` its clock, timer and probes.
 
 import { randomUUID } from "node:crypto";
 import { backgroundTimer } from "./context.js";
 import type { Credentials } from "./credentials.js";
 import { CHECK_PATH, codeOf, hasFailedOpen, isFull, isReply, type Outcome, post } from "./messages.js";
 import type { Nodes } from "./nodes.js";
+import { knownAfterMs, type OutageEvent, OutageState } from "./outage-state.js";
 import type { Warnings } from "./warnings.js";
 
-const PROBE_EVERY_MS = 250;
-/** Longer than a node waits for a leader. */
-const KNOWN_AFTER_MIN_MS = 3500;
-/** With a long timeout, the service has asked to wait longer. The outage is known this much earlier than that. */
-const TIMEOUT_MARGIN_MS = 1500;
-/** If the timer is this late, the process was paused or its event loop blocked, which says nothing about the nodes. */
-const TIMER_LATE_MAX_MS = 2000;
 /** After this long without a call, the program may be about to exit. */
 const QUIET_MS = 1000;
-const FORGET_AFTER_MS = 60_000;
 
 export interface OutageSettings {
   nodes: Nodes;
@@ -31,52 +22,39 @@ export interface OutageSettings {
   onKnown(now: number): void;
 }
 
-interface Suspicion {
-  since: number;
-  /** Of the call that raised it. */
-  domain: string;
-  isKnown: boolean;
-}
-
 export class Outage {
   /** Why the last attempt got no decision. */
   reason = "";
   readonly #settings: OutageSettings;
   readonly #probeId = randomUUID();
-  #suspicion: Suspicion | undefined;
-  /** The start of an outage was logged, and its end was not. */
-  #isLogged = false;
+  readonly #state: OutageState;
+  /** Of the call that raised the suspicion. */
+  #domain = "";
   /** The token is known to be good for it. */
   #decidedDomain: string | undefined;
-  #calledAt = 0;
-  /** Runs until it finds no suspicion, so that a short suspicion costs no timer of its own. */
   #timer: NodeJS.Timeout | undefined;
-  #timerDueAt = 0;
   #turn = 0;
-  #isClosed = false;
 
   constructor(settings: OutageSettings) {
     this.#settings = settings;
+    this.#state = new OutageState(settings.timeoutMs);
   }
 
   /** Records that a call which fails open has started. */
   called(now: number): void {
-    this.#calledAt = now;
+    this.#handle("call", now);
   }
 
   /** Whether a call with this timeout is admitted without waiting for the nodes. */
   isKnown(timeoutMs: number, now: number): boolean {
-    const suspicion = this.#suspicion;
-    if (!suspicion?.isKnown || this.#isTimerLate(now)) return false;
-    return now - suspicion.since >= knownAfterMs(timeoutMs);
+    return this.#state.admits(now) && now - this.#state.since >= knownAfterMs(timeoutMs);
   }
 
   /** Records that a call which fails open has got no decision, or has found an overdue node. */
   suspect(domain: string, reason: string, now: number): void {
-    if (this.#isClosed) return;
     this.reason = reason;
-    this.#suspicion ??= { since: now, domain, isKnown: false };
-    if (!this.#timer) this.#schedule(this.#suspicion, now);
+    if (this.#state.phase === "normal") this.#domain = domain;
+    this.#handle("failure", now);
   }
 
   /** Records a real decision. */
@@ -86,66 +64,36 @@ export class Outage {
   }
 
   end(): void {
-    this.#suspicion = undefined;
-    if (!this.#isLogged) return;
-    this.#isLogged = false;
-    this.#settings.warnings.log("info", "the outage has ended, and requests are sent to the cluster again");
+    if (this.#state.phase !== "normal") this.#handle("answer");
   }
 
   close(): void {
-    this.#isClosed = true;
     clearTimeout(this.#timer);
-    this.#forget();
+    this.#handle("close");
   }
 
-  #forget(): void {
-    this.#suspicion = undefined;
-    this.#isLogged = false;
-  }
-
-  #isTimerLate(now: number): boolean {
-    return now - this.#timerDueAt > TIMER_LATE_MAX_MS;
-  }
-
-  #schedule({ since }: Suspicion, now: number): void {
-    const delayMs = PROBE_EVERY_MS - ((now - since) % PROBE_EVERY_MS);
-    this.#timerDueAt = now + delayMs;
-    // A timer can fire up to 1 ms early.
-    this.#timer = backgroundTimer(() => this.#tick(), Math.ceil(delayMs) + 1);
-  }
-
-  #tick(): void {
-    const now = performance.now();
-    this.#timer = undefined;
-    if (now - this.#calledAt >= FORGET_AFTER_MS) this.#forget();
-    const suspicion = this.#suspicion;
-    if (!suspicion) return;
-    if (this.#isTimerLate(now)) {
-      suspicion.since = now;
-      suspicion.isKnown = false;
+  #handle(event: OutageEvent, now: number = performance.now()): void {
+    const { warnings } = this.#settings;
+    const actions = this.#state.step(event, now);
+    if (actions.includes("setTimer")) {
+      // A timer can fire up to 1 ms early.
+      this.#timer = backgroundTimer(() => this.#handle("tick"), Math.ceil(this.#state.tickAt - now) + 1);
     }
-    this.#schedule(suspicion, now);
-    const ageMs = now - suspicion.since;
-    if (ageMs >= PROBE_EVERY_MS) this.#probe(this.#decidedDomain ?? suspicion.domain, now);
-    if (ageMs >= knownAfterMs(this.#settings.timeoutMs)) this.#confirm(suspicion, now);
-  }
-
-  #confirm(suspicion: Suspicion, now: number): void {
-    suspicion.isKnown = true;
-    this.#settings.onKnown(now);
-    if (this.#isLogged) return;
-    this.#isLogged = true;
-    const effect = "requests are admitted immediately and without a decision until it is back";
-    this.#settings.warnings.log(
-      "warn",
-      `the cluster has an outage; ${effect}: ${this.reason} (domain ${suspicion.domain})`,
-    );
+    if (actions.includes("probe")) this.#probe(this.#decidedDomain ?? this.#domain, now);
+    if (event === "tick" && this.#state.admits(now)) this.#settings.onKnown(now);
+    if (actions.includes("logBegan")) {
+      const effect = "requests are admitted immediately and without a decision until it is back";
+      warnings.log("warn", `the cluster has an outage; ${effect}: ${this.reason} (domain ${this.#domain})`);
+    }
+    if (actions.includes("logEnded")) {
+      warnings.log("info", "the outage has ended, and requests are sent to the cluster again");
+    }
   }
 
   #probe(domain: string, now: number): void {
     const { nodes, credentials } = this.#settings;
     // Node.js does not exit while a socket is connecting, even an unreferenced one, so these must leave gaps.
-    if (now - this.#calledAt >= QUIET_MS && nodes.all.some((node) => node.isConnectingInBackground)) return;
+    if (now - this.#state.calledAt >= QUIET_MS && nodes.all.some((node) => node.isConnectingInBackground)) return;
     nodes.resolveSoon(now);
     credentials.poll(now);
     // Nodes before 0.5 ignore the header, and decide this body, which charges nothing.
@@ -155,10 +103,6 @@ export class Outage {
       if (isAnswerToProbe(outcome) || showsWorkingCluster(outcome)) this.end();
     });
   }
-}
-
-function knownAfterMs(timeoutMs: number): number {
-  return Math.max(KNOWN_AFTER_MIN_MS, timeoutMs - TIMEOUT_MARGIN_MS);
 }
 
 /** A refusal counts too: a wrong token must give errors, and not pass for an outage. */
