@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from quorate import AsyncClient, Client, Denied, RequestRejected, Unavailable, _outage
+from quorate import AsyncClient, Client, Denied, RequestRejected, Unavailable, _outage, _outage_state
 from quorate._combiner import Combiner
 from quorate._outage import Outage
 
@@ -29,11 +29,12 @@ NOT_SENT = "the request was not sent: no node has decided"
 @pytest.fixture
 def gate(monkeypatch: pytest.MonkeyPatch) -> Iterator[Gate]:
     """An outage at this gate is known after 0.2 s, whatever the timeout is. Its probes wait for the test."""
-    monkeypatch.setattr(_outage, "KNOWN_AFTER_MIN", 0.2)
-    monkeypatch.setattr(_outage, "KNOWN_BEFORE_TIMEOUT", 10 * PATIENCE)
-    monkeypatch.setattr(_outage, "PROBE_EVERY", 0.01)
+    monkeypatch.setattr(_outage_state, "KNOWN_AFTER_MIN_MS", 200)
+    monkeypatch.setattr(_outage_state, "KNOWN_BEFORE_TIMEOUT_MS", 10_000 * PATIENCE)
+    monkeypatch.setattr(_outage_state, "PROBE_EVERY_MS", 10)
+    monkeypatch.setattr(_outage, "PROBE_EVERY_MS", 10)
     monkeypatch.setattr(_outage, "PROBES_MAX", 1)
-    monkeypatch.setattr(_outage, "LATE_MAX", PATIENCE)
+    monkeypatch.setattr(_outage_state, "LATENESS_MAX_MS", 1000 * PATIENCE)
     monkeypatch.setattr("quorate._probes.PROBE_TIMEOUT", PATIENCE)
     monkeypatch.setattr("quorate._slow_checks.FAILED_OPEN_SECONDS", PATIENCE)
     # Only the answers of a test raise a suspicion, however slow the machine is.
@@ -127,7 +128,7 @@ def test_only_a_missing_decision_for_allow_starts_probes(
 ) -> None:
     caller = connect(gate.url, on_unavailable=choice)
     fail(caller, gate, status, body)
-    assert (outage_of(caller.client)._since is not None) == is_suspected
+    assert outage_of(caller.client)._is_suspected() == is_suspected
 
 
 def test_calls_that_wait_are_released_when_it_becomes_known(
@@ -223,10 +224,10 @@ def test_paused_process_starts_its_suspicion_again(connect: Connect, gate: Gate)
     outage = outage_of(in_outage(connect, gate).client)
     # Holding the mutex stops the timer, as a pause does.
     with outage._mutex:
-        before = outage._since
-        outage._probe_at -= 2 * PATIENCE
+        before = outage._state.since
+        outage._state.tick_at -= 2000 * PATIENCE
         assert outage.seconds_until_known() > 0
-    eventually(lambda: outage._since not in (before, None))
+    eventually(lambda: outage._is_suspected() and outage._state.since != before)
 
 
 @pytest.mark.parametrize("end", ["close", "idle"])
@@ -234,7 +235,7 @@ def test_probes_stop(connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPat
     caller = in_outage(connect, gate)
     outage = outage_of(caller.client)
     if end == "idle":
-        monkeypatch.setattr(_outage, "IDLE_MAX", 0)
+        monkeypatch.setattr(_outage_state, "IDLE_MAX_MS", 0)
     else:
         caller.start("close" if isinstance(caller.client, Client) else "aclose").result()
     eventually(lambda: not outage._has_timer)

@@ -1,7 +1,6 @@
 """Finds out that no node decides, so that calls which fail open need not wait, and finds out when that ends.
 
-A call without a decision raises a *suspicion*, and any decision ends it. Meanwhile the nodes are probed in turn. If the
-suspicion outlasts an election, the outage is *known*.
+It gives an `OutageState` its clock, timer and probes.
 """
 
 from __future__ import annotations
@@ -11,29 +10,20 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 
 from ._http import Options
 from ._nodes import Node
+from ._outage_state import PROBE_EVERY_MS, OutageEvent, OutageState
 from ._probes import probe
 from ._process import start_thread
 from ._steps import FULL_CODES, Event, Reply, Request
 from ._warnings import log
 
-KNOWN_AFTER_MIN = 3.5
-"""Seconds of suspicion that an election may cause."""
-KNOWN_BEFORE_TIMEOUT = 1.5
-"""A client with a long timeout wants to wait longer: until this many seconds before the timeout."""
-PROBE_EVERY = 0.25
 PROBES_MAX = 16
-LATE_MAX = 2.0
-"""If the next probe is later than this, the process was paused, and the time without a decision proves nothing."""
 WATCH_SECONDS = 1.0
 """How long after a call began the timer watches for an overdue node. A worker that serves one request at a time has no
 other call that would find it."""
-IDLE_MAX = 60.0
-"""Seconds without a call after which the suspicion is forgotten."""
 RESOLVE_EVERY = 1.0
 """The nodes may come back at other addresses."""
 STILL_DECIDING = FULL_CODES | {"older_members"}
@@ -55,6 +45,10 @@ def is_answer(event: Event) -> bool:
     return isinstance(event, Reply) and event.status < 500 and event.status != 408 and not event.is_undecided
 
 
+def _now_ms() -> float:
+    return time.monotonic() * 1000
+
+
 class Outage:
     """What one process knows about an outage. Threads may share it.
 
@@ -65,16 +59,10 @@ class Outage:
 
     def __init__(self, options: Options, timeout: float) -> None:
         self._options = options
-        self._known_after = max(KNOWN_AFTER_MIN, timeout - KNOWN_BEFORE_TIMEOUT)
+        self._state = OutageState(timeout * 1000, _now_ms())
         # A signal handler may make a check in a thread that is in here.
         self._mutex = threading.RLock()
-        self._since: float | None = None
-        """When the suspicion began."""
-        self._probe_at = 0.0
         self._has_timer = False
-        self._has_warned = False
-        self._is_closed = False
-        self._called_at = time.monotonic()
         self._called_in = "default"
         """The domain of the latest call."""
         self._domain: str | None = None
@@ -89,120 +77,109 @@ class Outage:
 
     def note_call(self, domain: str) -> None:
         """Notes that a call which fails open begins."""
-        self._called_at, self._called_in = time.monotonic(), domain
-        if self._since is None and self._options.nodes.overdue():
-            self.suspect()
-        elif not self._has_timer:
+        self._called_in = domain
+        # This event only stores a time, so calls need not queue at the mutex.
+        self._state.step("call", _now_ms())
+        self._suspect_if_overdue()
+        if not self._has_timer:
             self._start_timer()
 
     def note_decision(self, domain: str) -> None:
         """Notes that a node has decided a call."""
         self._domain, self.decided_at = domain, time.monotonic()
-        if self._since is not None:
+        if self._is_suspected():
             self.end()
 
     def suspect(self) -> None:
         """Begins a suspicion, unless there is one."""
-        with self._mutex:
-            if self._since is not None or self._is_closed:
-                return
-            self._start_from_zero()
-            self._start_timer()
-            if not self._has_timer:
-                # Without probes, nothing would end the outage.
-                self._since = None
+        self._handle("failure")
 
     def end(self) -> None:
         """Notes that the nodes work."""
-        if self._forget():
-            log.info("the nodes respond again, so checks and reservations are sent to them again")
+        self._handle("answer")
 
     def close(self) -> None:
         """Stops the probes for good."""
-        self._is_closed = True
-        self._forget()
+        self._handle("close")
 
     def is_looming(self) -> bool:
         """Whether the suspicion has lasted for a while. With one silent node, each call has a short one."""
-        since = self._since
-        return since is not None and time.monotonic() - since >= PROBE_EVERY
+        return self._is_suspected() and _now_ms() - self._state.since >= PROBE_EVERY_MS
 
     def seconds_until_known(self) -> float:
         """Returns for how long a call may sleep before it asks again. 0 if the outage is known."""
-        if self._since is None:
-            return self._known_after
+        state = self._state
+        while self._is_suspected():
+            with self._mutex:
+                now = _now_ms()
+                if state.admits(now):
+                    return 0.0
+                if not self._is_suspected() or state.was_suspended(now):
+                    break
+                left_ms = max(state.since + state.known_after_ms, state.tick_at) - now
+            if left_ms > 0:
+                return left_ms / 1000
+            # The deciding tick is due, and the timer's thread may be waiting for the interpreter.
+            self._handle("tick")
+        return state.known_after_ms / 1000
+
+    def _is_suspected(self) -> bool:
+        return self._state.phase in ("suspicious", "known")
+
+    def _suspect_if_overdue(self) -> None:
+        if self._state.phase == "normal" and self._options.nodes.overdue():
+            self.suspect()
+
+    def _handle(self, event: OutageEvent) -> None:
         with self._mutex:
-            now = time.monotonic()
-            if self._since is None or now - self._probe_at > LATE_MAX:
-                return self._known_after
-            left = self._since + self._known_after - now
-            if left > 0:
-                return left
-            has_warned, self._has_warned = self._has_warned, True
-        if not has_warned:
+            actions = self._state.step(event, _now_ms())
+            if "setTimer" in actions:
+                self._start_timer()
+        if "logBegan" in actions:
             text = "no node has decided for %.1f s, so calls that fail open are admitted immediately; check the nodes"
-            log.warning(text, self._known_after)
-        return 0.0
+            log.warning(text, self._state.known_after_ms / 1000)
+        if "logEnded" in actions:
+            log.info("the nodes respond again, so checks and reservations are sent to them again")
+        if "probe" in actions:
+            self._start_probe()
 
     def _start_timer(self) -> None:
-        with self._mutex, suppress(RuntimeError):
-            if not (self._has_timer or self._is_closed):
-                start_thread("quorate-outage", self._probe_in_turn)
-                self._has_timer = True
-
-    def _start_from_zero(self) -> None:
-        now = time.monotonic()
-        self._since, self._probe_at = now, now + PROBE_EVERY
-
-    def _forget(self) -> bool:
-        """Ends the suspicion, and returns whether the outage was known."""
         with self._mutex:
-            was_known, self._has_warned, self._since = self._has_warned, False, None
-        return was_known
+            if self._has_timer or self._state.phase == "closed":
+                return
+            try:
+                start_thread("quorate-outage", self._run_timer)
+                self._has_timer = True
+            except RuntimeError:
+                self._handle("timerLost")
 
-    def _probe_in_turn(self) -> None:
-        nodes = self._options.nodes
-        while self._wait_for_next_probe():
-            nodes.resolve_if_older_than(RESOLVE_EVERY)
-            if self._probes.acquire(blocking=False):
-                self._turn += 1
-                domain = self._domain or self._called_in
-                try:
-                    start_thread("quorate-probe", partial(self._probe, nodes.at(self._turn), domain))
-                except RuntimeError:
-                    self._probes.release()
-                    self._forget()
-
-    def _wait_for_next_probe(self) -> bool:
-        """Returns false if the timer ends."""
+    def _run_timer(self) -> None:
+        state = self._state
         while True:
-            release_in = self._release_blocked_calls()
-            probe_in = PROBE_EVERY if self._since is None else max(self._probe_at - time.monotonic(), 0.0)
-            time.sleep(min(probe_in, release_in))
+            time.sleep(min(max(state.tick_at - _now_ms(), 0.0), PROBE_EVERY_MS) / 1000)
+            self._handle("tick")
+            # The copy comes first, so that it has no call that began after the outage.
+            if (blocked := self.blocked.copy()) and self.seconds_until_known() == 0:
+                for release in blocked:
+                    release()
             with self._mutex:
-                now = time.monotonic()
-                if self._since is None and not self._is_closed and now - self._called_at <= WATCH_SECONDS:
-                    if self._options.nodes.overdue():
-                        self._start_from_zero()
-                    continue
-                if self._since is None or now - self._called_at > IDLE_MAX:
-                    self._forget()
+                if state.phase != "closed" and _now_ms() - state.called_at <= WATCH_SECONDS * 1000:
+                    self._suspect_if_overdue()
+                elif state.tick_at == math.inf:
                     self._has_timer = False
-                    return False
-                if now - self._probe_at > LATE_MAX:
-                    self._start_from_zero()
-                elif now >= self._probe_at:
-                    self._probe_at = now + PROBE_EVERY
-                    return True
+                    return
 
-    def _release_blocked_calls(self) -> float:
-        """Releases them if the outage is known. Otherwise returns the seconds until it can be."""
-        blocked = self.blocked.copy()
-        if blocked and (seconds := self.seconds_until_known()):
-            return seconds
-        for release in blocked:
-            release()
-        return math.inf
+    def _start_probe(self) -> None:
+        nodes = self._options.nodes
+        nodes.resolve_if_older_than(RESOLVE_EVERY)
+        if self._probes.acquire(blocking=False):
+            self._turn += 1
+            domain = self._domain or self._called_in
+            try:
+                start_thread("quorate-probe", partial(self._probe, nodes.at(self._turn), domain))
+            except RuntimeError:
+                self._probes.release()
+                self._handle("timerLost")
 
     def _probe(self, node: Node, domain: str) -> None:
         # Nodes before 0.5 ignore the header. The id makes them write to their log, which needs a quorum.
