@@ -144,7 +144,8 @@ pub fn limit_names(limits: &[&Limit]) -> String {
 }
 
 fn retirement(before: &Policy, after: &Policy) -> Option<FieldError> {
-    let (retired, new) = (accounts_only_in(before, after), accounts_only_in(after, before));
+    let retired = accounts_only_in(before, after);
+    let new = accounts_only_in(after, before);
     if retired.is_empty() {
         return None;
     }
@@ -265,7 +266,8 @@ fn may_vary(policy: &Policy, condition: &KeyMatch) -> bool {
 
 /// In lower case: `clientIP`, `client_ip` and `x-client-ip` all have the word `ip`.
 pub(crate) fn words(key: &str) -> Vec<String> {
-    let (mut spaced, mut follows_lower_case) = (String::new(), false);
+    let mut spaced = String::new();
+    let mut follows_lower_case = false;
     for sign in key.chars() {
         if sign.is_ascii_uppercase() && follows_lower_case {
             spaced.push(' ');

@@ -144,7 +144,8 @@ pub(crate) fn policy_warnings<'a>(
     };
     let matching: Vec<_> = in_domain.iter().copied().filter(|policy| obstacle(binding, policy).is_none()).collect();
     if let Some(obstacle) = obstacle(binding, first).filter(|_| matching.is_empty()) {
-        let (name, why) = (policy_ref(&first.name), obstacle.text());
+        let name = policy_ref(&first.name);
+        let why = obstacle.text();
         let other = if first.name.namespace == binding.name.namespace { "" } else { ", or correct the domain" };
         let message = format!("no policy of the domain {domain} can match, so nothing is counted: {name} {why}{other}");
         return vec![BindingWarning {
@@ -196,7 +197,8 @@ fn override_without_key(binding: &Binding, matching: &[&Policy]) -> Option<Field
         |condition: &&KeyMatch| !condition.holds(None) && binding.keys.iter().all(|it| it.key != condition.key);
     matching.iter().find_map(|policy| {
         let missing = policy.overrides.iter().flat_map(|it| &it.matches).find(is_missing)?;
-        let (name, key) = (policy_ref(&policy.name), quoted(&missing.key));
+        let name = policy_ref(&policy.name);
+        let key = quoted(&missing.key);
         Some(FieldError::new(
             "spec.keys",
             format!("an override of {name} never applies: it needs the key {key}; add it to keys"),
@@ -214,7 +216,8 @@ fn override_with_secret(binding: &Binding, matching: &[&Policy]) -> Option<Field
     };
     matching.iter().find_map(|policy| {
         let condition = policy.overrides.iter().flat_map(|it| &it.matches).find(has_other_value)?;
-        let (name, key) = (policy_ref(&policy.name), quoted(&condition.key));
+        let name = policy_ref(&policy.name);
+        let key = quoted(&condition.key);
         let message =
             format!("an override of {name} has a value for {key} that never matches, because that key {DIGEST}");
         Some(FieldError::new("spec.keys", message))

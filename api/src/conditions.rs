@@ -7,7 +7,8 @@ use quorate_limits::{KeyMatch, ValueMatch};
 
 /// Whether `other` holds for every descriptor for which `one` holds.
 pub(crate) fn implies(one: &KeyMatch, other: &KeyMatch) -> bool {
-    let (a, b) = (ConditionValues::of(one), ConditionValues::of(other));
+    let a = ConditionValues::of(one);
+    let b = ConditionValues::of(other);
     one.key == other.key
         && match (a.is_negated, b.is_negated) {
             (false, false) => a.are_within(b),
@@ -19,7 +20,8 @@ pub(crate) fn implies(one: &KeyMatch, other: &KeyMatch) -> bool {
 
 /// Whether no descriptor fulfils both.
 pub(crate) fn exclude_each_other(one: &KeyMatch, other: &KeyMatch) -> bool {
-    let (a, b) = (ConditionValues::of(one), ConditionValues::of(other));
+    let a = ConditionValues::of(one);
+    let b = ConditionValues::of(other);
     one.key == other.key
         && match (a.is_negated, b.is_negated) {
             (false, false) => a.are_disjoint_from(b),
@@ -134,7 +136,8 @@ mod tests {
         // The last one matches two templates that seem to exclude each other.
         let paths = ["/a/b", "/A/b", "//a/b/", "/b/a", "/a/..%2Fb%2Fa"];
         let values: Vec<_> = texts.into_iter().chain(paths).map(Some).chain([Some("fd00::1"), None]).collect();
-        let (mut implied, mut excluded) = (0, 0);
+        let mut implied = 0;
+        let mut excluded = 0;
         for (one, other) in all.iter().flat_map(|one| all.iter().map(move |other| (one, other))) {
             let mut holding = values.iter().copied().filter(|value| one.holds(*value));
             if implies(one, other) {

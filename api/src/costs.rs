@@ -63,7 +63,8 @@ impl<'de> Visitor<'de> for CostsVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<CostsBody, A::Error> {
         let mut costs: Vec<(String, u64)> = Vec::new();
         while let Some(unit) = map.next_key::<String>()? {
-            let (units_max, bytes_max) = (Costs::UNITS_MAX, Costs::UNIT_BYTES_MAX);
+            let units_max = Costs::UNITS_MAX;
+            let bytes_max = Costs::UNIT_BYTES_MAX;
             if costs.len() == units_max {
                 return Err(Error::custom(format!("has too many units; give at most {units_max}")));
             }

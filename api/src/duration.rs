@@ -50,8 +50,9 @@ impl Duration {
     pub fn rule(text: &str, min: &str, max: &str) -> String {
         let millis = |text: &str| text.parse::<Self>().map_or(0, |duration| duration.nanos / NANOS_PER_MILLI);
         let long = LONG_UNITS.map(|(unit, length)| {
-            let (count, least, most) =
-                (format!("int({text}.replace('{unit}', ''))"), millis(min).div_ceil(length), millis(max) / length);
+            let count = format!("int({text}.replace('{unit}', ''))");
+            let least = millis(min).div_ceil(length);
+            let most = millis(max) / length;
             format!("{text}.matches('^[0-9]+{unit}$') ? {count} >= {least} && {count} <= {most} : ")
         });
         format!(

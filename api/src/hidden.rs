@@ -198,7 +198,8 @@ mod tests {
 
     #[test]
     fn priority_decides_before_the_conditions_of_an_inline_override() {
-        let (acme, any) = ("{key: org, exact: acme}", "{key: org, any: true}");
+        let acme = "{key: org, exact: acme}";
+        let any = "{key: org, any: true}";
         for (inline, inline_priority, own_priority, expected) in [
             (acme, 0, 1, None),
             (acme, -1, 0, None),
@@ -235,7 +236,8 @@ mod tests {
 
     #[test]
     fn twin_hides_those_with_a_later_name_while_it_lasts_and_fits() {
-        let (policy, acme) = (policy(""), "match: [{key: org, exact: acme}]");
+        let policy = policy("");
+        let acme = "match: [{key: org, exact: acme}]";
         let own = object("m", &format!("{acme}, exempt: true, expiresAt: '2031-01-01T00:00:00Z'"));
         for (name, fields, expected) in [
             ("a", "exempt: true", Some((true, "default/a has the same conditions"))),

@@ -80,7 +80,8 @@ pub fn check_yaml(bytes: &[u8]) -> Result<(), FieldError> {
 
 /// The tree of a YAML text with one document. Empty documents are ignored.
 pub(crate) fn yaml_value(body: &[u8]) -> Result<Value, FieldError> {
-    let (mut found, mut count) = (Value::Null, 0);
+    let mut found = Value::Null;
+    let mut count = 0;
     documents(body, false, |_, document| (found, count) = (document, count + 1)).map_err(|(_, error)| error)?;
     if count > 1 {
         return Err(FieldError::new("", "contains more than one document; send one per request"));
@@ -146,7 +147,8 @@ fn too_many(max: usize, what: &str) -> FieldError {
 }
 
 fn check_yaml_items(text: &str) -> Result<(), FieldError> {
-    let (mut brackets, mut items) = (0, 0);
+    let mut brackets = 0;
+    let mut items = 0;
     // All line breaks of YAML 1.1.
     for line in text.split(['\n', '\u{85}', '\u{2028}', '\u{2029}']) {
         // No bracket stays open across the start of a document.
@@ -168,7 +170,9 @@ fn check_yaml_items(text: &str) -> Result<(), FieldError> {
 }
 
 fn check_json_items(text: &str) -> Result<(), FieldError> {
-    let (mut bytes, mut is_string, mut items) = (text.bytes(), false, 0);
+    let mut bytes = text.bytes();
+    let mut is_string = false;
+    let mut items = 0;
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_string = !is_string,

@@ -138,7 +138,9 @@ mod tests {
     #[test]
     fn tasks_that_have_not_run_yet_count_unless_calls_are_few() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let (_context, flood, start) = (runtime.enter(), Flood::default(), Instant::now());
+        let _context = runtime.enter();
+        let flood = Flood::default();
+        let start = Instant::now();
         for _ in 0..FLOOD_ABOVE {
             runtime.spawn(async {});
         }

@@ -89,7 +89,8 @@ impl Caller {
         if !call.path.starts_with('/') {
             return Err(Error::Invalid("the path of a call must begin with /".to_owned()).into());
         }
-        let (_work, call) = (self.activity.begin(), call.purpose(Purpose::Custom));
+        let _work = self.activity.begin();
+        let call = call.purpose(Purpose::Custom);
         let mut attempts = Attempts::new(self, &call, "");
         let answer = attempts.run().await?.or_else(|| attempts.unanswered.server_error.take().map(|answer| *answer));
         Ok(answer.ok_or(attempts.unanswered)?)
@@ -223,10 +224,12 @@ impl<'a> Attempts<'a> {
 
     /// Asks the nodes in turns, for at most `within` and the call's own wait.
     async fn in_turns(&mut self, mut now: Instant, within: Duration) -> ControlFlow<Ending> {
-        let (call, transport) = (self.call, &self.caller.transport);
+        let call = self.call;
+        let transport = &self.caller.transport;
         let end = now + within + call.wait.unwrap_or_default();
         let left = || end.saturating_duration_since(Instant::now());
-        let (mut pause, mut failures) = (PAUSE_MIN, 0);
+        let mut pause = PAUSE_MIN;
+        let mut failures = 0;
         let start = now;
         while now < end {
             if call.waits_for_quota() {
@@ -315,7 +318,8 @@ impl<'a> Attempts<'a> {
 
     /// Sends the call to one node. It continues with a failure after which another attempt may help.
     async fn attempt(&mut self, node: Node, wait: Duration, patience: Duration) -> ControlFlow<Ending, Failure> {
-        let (transport, start) = (&self.caller.transport, Instant::now());
+        let transport = &self.caller.transport;
+        let start = Instant::now();
         let end = start + patience;
         let identity = match transport.identities.current(end).await {
             Ok(identity) => identity,

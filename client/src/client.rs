@@ -363,7 +363,8 @@ impl ClientBuilder {
         let transport = Arc::new(Transport { nodes, connections, identities, prefers_leader });
         let fails_open = on_unavailable == OnUnavailable::Allow;
         let prober = fails_open.then(|| Arc::new(Prober::new(Arc::clone(&transport), deadline)));
-        let (activity, throttle) = (Arc::default(), Throttle::default());
+        let activity = Arc::default();
+        let throttle = Throttle::default();
         let caller = Caller {
             transport,
             prober,
@@ -399,7 +400,8 @@ mod tests {
             tokio::spawn(axum::serve(listener, axum::Router::new().fallback(async move || name)).into_future());
             address
         };
-        let (old, new) = (serve("old").await, serve("new").await);
+        let old = serve("old").await;
+        let new = serve("new").await;
         let address = Arc::new(Mutex::new(old));
         let record = Arc::clone(&address);
         let resolver = move |_: &Origin| -> Resolved { Box::pin(std::future::ready(Ok(vec![*record.lock()]))) };

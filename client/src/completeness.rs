@@ -51,7 +51,9 @@ mod tests {
 
     #[test]
     fn worst_page_decides_in_any_order() {
-        let (whole, silent, partial) = (&json!({"complete": true}), &json!({}), &json!({"complete": false}));
+        let whole = &json!({"complete": true});
+        let silent = &json!({});
+        let partial = &json!({"complete": false});
         for (better, worse, expected) in [
             (whole, whole, Some(true)),
             (whole, silent, None),

@@ -148,7 +148,8 @@ impl Connections {
             let is_canceled = error.source().and_then(|source| source.downcast_ref::<hyper::Error>());
             let is_canceled = is_canceled.is_some_and(hyper::Error::is_canceled);
             // The outermost error only names the step that failed.
-            let (name, text) = (self.name(node), with_causes(error.source().unwrap_or(&error)));
+            let name = self.name(node);
+            let text = with_causes(error.source().unwrap_or(&error));
             if error.is_connect() || is_canceled {
                 Failure::NotSent(format!("{name} cannot be reached: {text}"))
             } else {
@@ -210,7 +211,8 @@ fn is_timeout(error: &(dyn std::error::Error + 'static)) -> bool {
 
 /// An error with what caused it: hyper's own text leaves that out.
 pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
-    let (mut text, mut cause) = (error.to_string(), error.source());
+    let mut text = error.to_string();
+    let mut cause = error.source();
     while let Some(error) = cause {
         text = format!("{text}: {error}");
         cause = error.source();

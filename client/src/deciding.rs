@@ -91,7 +91,8 @@ impl<'a> PendingDecision<'a> {
     }
 
     fn finish_by_client(&mut self, error: CodedError) -> Result<Decision, CodedError> {
-        let (domain, throttle) = (self.domain, &self.caller.throttle);
+        let domain = self.domain;
+        let throttle = &self.caller.throttle;
         let is_covered = error.error.is_unavailable() && self.operation != Operation::Report;
         match self.caller.on_unavailable {
             OnUnavailable::Allow if is_covered && !error.is_own_overload => {

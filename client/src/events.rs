@@ -153,7 +153,8 @@ impl<E: ErrorType> Events<E> {
     }
 
     async fn read(&self, wait: Duration) -> Result<Answer, CodedError> {
-        let (namespace, cursor) = (encoded(&self.namespace), encoded(&self.cursor));
+        let namespace = encoded(&self.namespace);
+        let cursor = encoded(&self.cursor);
         let path = format!("/v1/events/{namespace}?after={cursor}");
         self.caller.call(&Call::new(Method::GET, path).repeatable(true).waits(wait)).await
     }

@@ -165,7 +165,8 @@ impl Refusal {
 
 /// Decides a request. What cannot be decided is left to [`OnUnavailable`].
 async fn decide(client: &Client, check: Check) -> Result<Decision, Refusal> {
-    let (caller, check) = (&client.caller, check.with_id(false));
+    let caller = &client.caller;
+    let check = check.with_id(false);
     let domain = check.domain_name();
     let decision = match deciding::check(caller, &check).await {
         Ok(decision) => decision,

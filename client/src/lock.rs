@@ -117,7 +117,8 @@ impl<E: ErrorType> LockRequest<E> {
         let owner = self.owner.take().unwrap_or_else(|| format!("client-{}", random_id()));
         let path = format!("/v1/locks/{}", encoded(&self.name));
         let mut id = random_id();
-        let (mut knows_holder, mut reported) = (false, None::<Instant>);
+        let mut knows_holder = false;
+        let mut reported = None::<Instant>;
         loop {
             // A request that waits names the holder only at its end.
             let wait_max = if self.observer.0.is_some() && !knows_holder { Duration::ZERO } else { WAIT_ONCE };
@@ -343,7 +344,8 @@ impl<E: ErrorType> Lock<E> {
     pub async fn release(mut self) -> Result<(), E> {
         let Some(held) = self.held.take() else { return Ok(()) };
         self.keeper.abort();
-        let (end, activity) = (self.deadline(), Arc::clone(&held.caller.activity));
+        let end = self.deadline();
+        let activity = Arc::clone(&held.caller.activity);
         let release = async move {
             let result = held.release(Deadline::now()).await;
             if result.as_ref().is_err_and(|coded| coded.error.is_unavailable()) {
@@ -427,7 +429,8 @@ impl Held {
 
     /// Tries once, or until `end`.
     async fn release(&self, end: Deadline) -> Result<(), CodedError> {
-        let (owner, domain) = (encoded(&self.owner), encoded(&self.domain));
+        let owner = encoded(&self.owner);
+        let domain = encoded(&self.domain);
         let path = format!("{}?owner={owner}&token={}&domain={domain}", self.path, self.token);
         let call = Call::new(Method::DELETE, path).purpose(Purpose::FollowUp).repeatable(true);
         let mut is_repeated = false;

@@ -207,7 +207,8 @@ impl Nodes {
             Err(_) => format!("the names of the endpoints did not resolve within {within:?}"),
         };
         let table = self.table.lock();
-        let (mut rows, now) = (table.rows.iter().collect::<Vec<_>>(), Instant::now());
+        let mut rows = table.rows.iter().collect::<Vec<_>>();
+        let now = Instant::now();
         let first = rows.iter().position(|row| Some(row.node) == table.first).unwrap_or(0);
         rows.rotate_left(first);
         rows.sort_by_key(|row| row.is_overdue(now));
@@ -221,7 +222,8 @@ impl Nodes {
             let _guard = self.resolving.lock().await;
             return if is_empty() { self.resolve().await } else { Ok(()) };
         }
-        let (mut table, now) = (self.table.lock(), Instant::now());
+        let mut table = self.table.lock();
+        let now = Instant::now();
         if table.is_old(now) {
             // The task holds no lock: its runtime may pause, while others continue to use this client.
             table.resolved = Some(now);
@@ -238,7 +240,8 @@ impl Nodes {
             if origin.socket.is_some() {
                 self.table.lock().replace(index, &[None]);
             } else {
-                let (host, addresses) = (origin.host.clone(), (self.resolver)(origin));
+                let host = origin.host.clone();
+                let addresses = (self.resolver)(origin);
                 let failed = move |error| format!("{host} does not resolve: {error}");
                 names.spawn(async move { (index, addresses.await.map_err(failed)) });
             }
@@ -460,7 +463,8 @@ mod tests {
     #[tokio::test]
     async fn overdue_node_is_the_last_choice_and_is_asked_while_it_is_skipped() {
         let (nodes, _) = nodes(&[1, 2, 3]);
-        let (all, start) = (nodes.in_order(Duration::from_mins(1)).await.unwrap(), Instant::now());
+        let all = nodes.in_order(Duration::from_mins(1)).await.unwrap();
+        let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
         let choose = |millis| nodes.table.lock().next(at(millis), true).map(|it| (it.node, it.to_ask)).unwrap();
         nodes.succeeded(all[0], Some(Role::Leader));

@@ -26,7 +26,8 @@ const CREDENTIALS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Asks an overdue node whether it is there. Any response ends its silence.
 pub(crate) async fn ask_overdue(transport: Arc<Transport>, node: Node) {
     let started = Instant::now();
-    let (call, end) = (Call::new(Method::GET, "/health"), started + ASK_TIMEOUT);
+    let call = Call::new(Method::GET, "/health");
+    let end = started + ASK_TIMEOUT;
     if let Ok(identity) = transport.identities.current(end).await
         && transport.send_directly(node, &identity, &call, None, end).await.is_err()
     {
@@ -132,7 +133,8 @@ impl Prober {
     }
 
     async fn probe(&self, domain: String) -> Sign {
-        let (transport, now) = (&self.transport, Instant::now());
+        let transport = &self.transport;
+        let now = Instant::now();
         let check = probe_check(&domain).id(&self.id);
         // Calls fail with the same error, which must not pass for an outage.
         let (Ok(call), Ok(identity)) =

@@ -302,7 +302,8 @@ impl<E: ErrorType> Reservation<E> {
     /// As for `settle`.
     pub async fn settle_by_unit(mut self) -> Result<SettlementByUnit, E> {
         let Some((hold, keeper)) = self.hold.take() else { return Ok(SettlementByUnit::default()) };
-        let (used, activity) = (self.take_usage(&hold), Arc::clone(&hold.caller.activity));
+        let used = self.take_usage(&hold);
+        let activity = Arc::clone(&hold.caller.activity);
         let (interest, _waiting) = oneshot::channel::<()>();
         // In a task of its own it ends even if the caller gives up.
         let settle = async move {
@@ -405,7 +406,8 @@ impl Hold {
             _ => Warning::SettlementRefused,
         };
         if self.caller.throttle.is_due(warning) {
-            let (hits, costs) = (used.hits(), used.costs());
+            let hits = used.hits();
+            let costs = used.costs();
             tracing::warn!(%error, hits, ?costs, "a reservation was not settled, so all of it stays charged");
         }
     }

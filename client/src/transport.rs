@@ -71,7 +71,8 @@ impl Transport {
             Entry::Single(flight) => (flight, call.queue),
             Entry::Collected(ticket, collection) => {
                 if let Some(collection) = collection {
-                    let (connections, pool) = (Arc::clone(connections), Arc::clone(&pool));
+                    let connections = Arc::clone(connections);
+                    let pool = Arc::clone(&pool);
                     let destination = Destination { connections, pool, node, identity: identity.clone() };
                     // A task of its own, so that this caller can be cancelled without the others.
                     tokio::spawn(destination.send(collection));

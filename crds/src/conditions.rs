@@ -305,7 +305,8 @@ mod tests {
         for &reason in Reason::ALL {
             let mut conditions = Vec::new();
             let seen = [10, 69, 70, 500].map(|second| report(&mut conditions, reason, 1, second));
-            let (waits, stalled) = (format!("Reconciling {reason} 10"), format!("Stalled {reason} 70"));
+            let waits = format!("Reconciling {reason} 10");
+            let stalled = format!("Stalled {reason} 70");
             if of_others.split(' ').any(|name| name == reason.as_str()) {
                 assert_eq!(seen, [waits.clone(), waits, stalled.clone(), stalled]);
             } else if STALLED_AT_ONCE.contains(&reason) {

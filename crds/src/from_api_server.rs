@@ -221,7 +221,8 @@ fn is_unknown(value: &Value, schema: &Value) -> bool {
 /// Removes an invalid field, or inserts the placeholder for a missing one. Returns whether that changed anything.
 fn repair<K: KnownResource>(value: &mut Value, path: &str) -> bool {
     let mut names = path.split(['.', '[']);
-    let (part, field) = (names.next().unwrap_or_default(), names.next().unwrap_or_default());
+    let part = names.next().unwrap_or_default();
+    let field = names.next().unwrap_or_default();
     if part == "metadata" {
         return false;
     }

@@ -76,7 +76,8 @@ fn value_of(text: &str) -> Option<u64> {
         _ => (1, i32::from(suffix.strip_prefix(['e', 'E'])?.parse::<i8>().ok()?)),
     };
     let exponent = exponent - i32::try_from(fraction.len()).ok()?;
-    let (value, scale) = (digits.saturating_mul(factor), 10_u128.saturating_pow(exponent.unsigned_abs()));
+    let value = digits.saturating_mul(factor);
+    let scale = 10_u128.saturating_pow(exponent.unsigned_abs());
     let value = if exponent < 0 { value.div_ceil(scale) } else { value.saturating_mul(scale) };
     Some(u64::try_from(value).unwrap_or(u64::MAX))
 }

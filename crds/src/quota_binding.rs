@@ -63,7 +63,8 @@ impl TryFrom<&QuotaBinding> for Binding {
     type Error = InvalidPolicy;
 
     fn try_from(resource: &QuotaBinding) -> Result<Self, InvalidPolicy> {
-        let (name, namespace) = (resource.metadata.name.clone(), resource.metadata.namespace.clone());
+        let name = resource.metadata.name.clone();
+        let namespace = resource.metadata.namespace.clone();
         Self::try_from(&BindingDocument::new(PolicyMetadata { name, namespace }, resource.spec.0.clone()))
     }
 }

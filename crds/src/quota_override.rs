@@ -57,7 +57,8 @@ impl TryFrom<&QuotaOverride> for quorate_limits::QuotaOverride {
     type Error = InvalidPolicy;
 
     fn try_from(resource: &QuotaOverride) -> Result<Self, InvalidPolicy> {
-        let (name, namespace) = (resource.metadata.name.clone(), resource.metadata.namespace.clone());
+        let name = resource.metadata.name.clone();
+        let namespace = resource.metadata.namespace.clone();
         Self::try_from(&OverrideDocument::new(PolicyMetadata { name, namespace }, resource.spec.0.clone()))
     }
 }

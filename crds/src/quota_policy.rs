@@ -60,7 +60,8 @@ impl TryFrom<&QuotaPolicy> for Policy {
     type Error = InvalidPolicy;
 
     fn try_from(resource: &QuotaPolicy) -> Result<Self, InvalidPolicy> {
-        let (name, namespace) = (resource.metadata.name.clone(), resource.metadata.namespace.clone());
+        let name = resource.metadata.name.clone();
+        let namespace = resource.metadata.namespace.clone();
         Self::try_from(&PolicyDocument::new(PolicyMetadata { name, namespace }, resource.spec.0.clone()))
     }
 }

@@ -63,7 +63,8 @@ pub fn open(path: &Path) -> Result<File, Failure> {
 
 /// Recognizes a verified file later, when no pod runs that could verify it again.
 pub fn fingerprint(path: &Path) -> Result<String, Failure> {
-    let (mut reader, mut hasher) = (BufReader::new(open(path)?), SipHasher13::new());
+    let mut reader = BufReader::new(open(path)?);
+    let mut hasher = SipHasher13::new();
     loop {
         let bytes = reader.fill_buf().map_err(|error| failure!("cannot read {}: {error}", path.display()))?;
         let length = bytes.len();

@@ -59,7 +59,10 @@ fn source(before: &[&str], last: &str) -> (Source, KubectlArgs) {
     let mut root = Cli::command();
     // Copies the global flags to each command.
     root.build();
-    let (mut command, mut positionals, mut global, mut without_value) = (&root, Vec::new(), Vec::new(), None);
+    let mut command = &root;
+    let mut positionals = Vec::new();
+    let mut global = Vec::new();
+    let mut without_value = None;
     let mut words = before.iter().copied();
     while let Some(word) = words.next() {
         if let Some((flag, attached)) = flag_with_value(command, word) {

@@ -221,7 +221,8 @@ fn run(command: &Command, kubectl: &Kubectl) -> Result<ExitCode, Failure> {
         Command::Recover { cluster, output, args } => restore::recover(kubectl, cluster, output.as_deref(), args)?,
         Command::Adopt { cluster } => adopt::run(kubectl, cluster)?,
         Command::Logs { cluster, follow, tail } => {
-            let (selector, tail) = (kubectl::pods_of(cluster), format!("--tail={tail}"));
+            let selector = kubectl::pods_of(cluster);
+            let tail = format!("--tail={tail}");
             let mut arguments = vec!["logs", "--selector", &selector, "--prefix", "--max-log-requests=9", &tail];
             arguments.extend(follow.then_some("--follow"));
             return kubectl.pass(&arguments);

@@ -319,7 +319,8 @@ mod tests {
             let mut names = ClientNames::default();
             let mut list: Vec<(String, ClientNameId)> = vec![];
             for (what, name, id) in steps {
-                let (name, id) = (format!("name-{name}"), ClientNameId(id.into()));
+                let name = format!("name-{name}");
+                let id = ClientNameId(id.into());
                 let expected = match what {
                     0 if list.iter().any(|(other, _)| *other == name) => ClientNameOutcome::NameTaken,
                     0 if list.iter().any(|(_, other)| *other == id) => ClientNameOutcome::IdTaken,

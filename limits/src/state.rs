@@ -105,7 +105,8 @@ impl ReplicatedState {
 
     /// Must follow every change of the policies, and every batch that changes the keyspaces.
     pub fn index_domains(&mut self) {
-        let (table, keyspaces) = (&self.table, &self.keyspaces);
+        let table = &self.table;
+        let keyspaces = &self.keyspaces;
         // Kept use stays in its domain's share, or deleting policies would let a domain take more.
         let mut kept = BTreeMap::<_, Vec<_>>::new();
         table.kept_rows().for_each(|(id, row)| kept.entry(&row.policy.domain).or_default().push(id));
@@ -134,9 +135,15 @@ impl ReplicatedState {
     }
 
     pub fn decision_context(&self, now: ClusterTime) -> DecisionContext<'_> {
-        let (level, counters_max) = (self.level, self.settings.counters_max);
-        let (table, counters, reservations) = (&*self.table, &self.counters, &self.reservations);
-        let (queues, locks, reserve, place) = (&self.slot_queues, &self.locks, None, None);
+        let level = self.level;
+        let counters_max = self.settings.counters_max;
+        let table = &*self.table;
+        let counters = &self.counters;
+        let reservations = &self.reservations;
+        let queues = &self.slot_queues;
+        let locks = &self.locks;
+        let reserve = None;
+        let place = None;
         DecisionContext {
             now,
             level,

@@ -48,7 +48,8 @@ impl<W: Write> Writer<W> {
     }
 
     fn announce(&mut self, dropped: Dropped) {
-        let (audit, other) = (dropped.audit - self.announced.audit, dropped.other - self.announced.other);
+        let audit = dropped.audit - self.announced.audit;
+        let other = dropped.other - self.announced.other;
         let message = format!(
             "log lines were dropped, because standard error did not accept them: {audit} of the audit log and {other} \
              others; check the program that reads this log"

@@ -96,7 +96,8 @@ impl Events {
 
     async fn send(&self, about: &ObjectReference, type_: EventType, reason: &str, note: String, action: &str) {
         let recorder = self.recorder(self.hasher.hash_one((&about.uid, reason, &note, action)));
-        let (reason, action) = (reason.to_owned(), action.to_owned());
+        let reason = reason.to_owned();
+        let action = action.to_owned();
         let event = Event { type_, reason, note: Some(note), action, secondary: None };
         match recorder.publish(&event, about).await {
             Err(error) if !is_end_of_namespace(&error) => {
@@ -122,7 +123,8 @@ fn event_type(before: Option<&Condition>, finding: &Finding) -> Option<EventType
     let is_progress = matches!(finding.reason, Founding | WaitingForPods | Deleting | NotSent | NotManaged);
     // `NotManaged` does not mean that there was a problem.
     let was_good = before.is_some_and(|before| is_good(&before.status) || before.reason == NotManaged.as_str());
-    let (status, reason) = (finding.status.as_str(), finding.reason.as_str());
+    let status = finding.status.as_str();
+    let reason = finding.reason.as_str();
     match finding.condition {
         Progressing | Upgradeable | QuorumHealthy | ConditionType::Verified => None,
         // `Accepted` has all other problems too.

@@ -329,7 +329,8 @@ pub enum Failure {
 fn refusal(status: StatusCode, body: &[u8]) -> Failure {
     let received =
         ReceivedError::parse(body).unwrap_or_else(|| ReceivedError::new(String::from_utf8_lossy(body), None));
-    let (code, mut message) = (received.code(), received.error);
+    let code = received.code();
+    let mut message = received.error;
     if let Some((end, _)) = message.char_indices().find(|(at, _)| *at >= MESSAGE_BYTES_MAX) {
         message.truncate(end);
         message.push('…');

@@ -184,7 +184,8 @@ fn bounded(kind: &str, schema: &Value, keyword: &str, unit: &str) -> String {
 }
 
 fn number(number: i64) -> String {
-    let (mut rest, mut groups) = (number, String::new());
+    let mut rest = number;
+    let mut groups = String::new();
     while number.abs() >= 10_000 && rest.abs() >= 1000 {
         groups = format!(",{:03}{groups}", rest.abs() % 1000);
         rest /= 1000;
@@ -230,7 +231,8 @@ mod tests {
         let mut more = abc.clone();
         more["d"] = json!({ "type": "array", "maxItems": 2, "items": { "$ref": "#/components/schemas/Abc" } });
         let document = json!({ "components": { "schemas": { "Abc": { "properties": abc, "required": ["c"] } } } });
-        let (reference, more) = (json!({ "$ref": "#/components/schemas/Abc" }), json!({ "properties": more }));
+        let reference = json!({ "$ref": "#/components/schemas/Abc" });
+        let more = json!({ "properties": more });
         let mut fields = Fields { section: "p.md#s".to_owned(), ..Fields::new(&document) };
         let expected = [
             "| `c` | `C`, `D` or `E`; required |  |",

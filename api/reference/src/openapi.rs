@@ -30,7 +30,8 @@ pub fn document(routes: &Routes, schemas: Value) -> Result<Value, Error> {
             add_new(&mut document["components"][kind], components)?;
         }
         for Operation { method, path } in &group.operations {
-            let (operation, tag) = (&mut document["paths"][path][method], &group.fragment["tag"]);
+            let operation = &mut document["paths"][path][method];
+            let tag = &group.fragment["tag"];
             let released = RELEASED_TAGS.iter().find(|(_, ids)| ids.contains(&text(&operation["operationId"])));
             operation["tags"] = json!([released.map_or(text(&tag["name"]), |(name, _)| *name)]);
             tags.extend(released.is_none().then(|| json!({ "name": tag["name"], "description": tag["x-summary"] })));
@@ -91,7 +92,8 @@ fn rewrite_links(value: &mut Value) {
 /// A node serves no documentation, so a relative link would lead nowhere. A link to another route becomes its text. A link to
 /// another page also names that page in the repository.
 fn without_relative_links(markdown: &str) -> String {
-    let (mut plain, mut rest) = (String::new(), markdown);
+    let mut plain = String::new();
+    let mut rest = markdown;
     while let Some((before, after)) = rest.split_once("](")
         && let Some((start, label)) = split_at_label(before)
         && let Some((target, after)) = after.split_once(')')

@@ -37,7 +37,8 @@ fn rules(policies: Vec<Policy>) -> Arc<Rules> {
 #[test]
 fn edit_that_retires_accounts_names_them_and_the_time_to_undo_it() {
     let before = policy(&[MONTHLY, CREDIT], "accounts: {}");
-    let (wallet, yearly) = (CREDIT.replace("credit", "wallet"), MONTHLY.replace("Month", "Year"));
+    let wallet = CREDIT.replace("credit", "wallet");
+    let yearly = MONTHLY.replace("Month", "Year");
     let in_tokens = MONTHLY.replace("Month", "Month, unit: tokens");
     let undo = "are retired; undo the edit within 35 days to continue them";
     let lock_out = "a Balance without their grants can lock them out";
@@ -128,7 +129,8 @@ fn override_of_a_plan_by_a_key_that_varies_gets_a_warning() {
         let inline = format!("overrides: [{{match: [{{{condition}}}], limits: [{{{values}}}]}}], {fields}");
         !inline_account_warnings(&policy(&[MONTHLY, BURST], &inline)).is_empty()
     };
-    let (raised, accounts) = ("name: monthly, limit: 5000", "accounts: {}");
+    let raised = "name: monthly, limit: 5000";
+    let accounts = "accounts: {}";
     for key in ["model", "user_id", "username", "x-forwarded-path", "httpMethod", "route", "clientIP", "remote_address"]
     {
         assert!(is_warned(&format!("key: {key}, exact: a"), raised, accounts), "{key}");
@@ -173,7 +175,8 @@ fn override_of_a_balance_gets_one_warning_in_files_and_in_writes() {
 fn exemption_that_depends_on_a_key_outside_count_by_gets_one_warning() {
     let rule = |key: &str, rest: &str| format!("{{match: [{{key: {key}, exact: a}}], {rest}}}");
     let plan = rule("plan", "limits: [{name: monthly, limit: 5}]");
-    let (partner, own) = (rule("plan", "exempt: true"), rule("client_id", "exempt: true"));
+    let partner = rule("plan", "exempt: true");
+    let own = rule("client_id", "exempt: true");
     let above = rule("client_id", "exempt: true, priority: 1");
     for (overrides, fields, expected) in [
         (partner.clone(), "accounts: {}", 1),

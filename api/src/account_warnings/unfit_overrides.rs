@@ -39,7 +39,8 @@ impl<'a> UnfitOverrides<'a> {
 
     /// `None` if all that were checked still fit.
     pub fn warning(self) -> Option<FieldError> {
-        let (misfit, first) = (self.first_misfit?, self.first_names.first()?);
+        let misfit = self.first_misfit?;
+        let first = self.first_names.first()?;
         let more = if self.count > NAMED_MAX { format!(" and {} more", self.count - NAMED_MAX) } else { String::new() };
         let names = self.first_names.join(" and ");
         let message = format!(

@@ -41,7 +41,8 @@ pub(super) fn costs(binding: &QuotaBindingSpec, errors: &mut Errors) -> Vec<Bind
 }
 
 fn refuse_fields_of_other_sources(path: &str, spec: &CostSpec, errors: &mut Errors) {
-    let (is_constant, is_of_model) = (spec.from == CostFrom::Constant, spec.from == CostFrom::ModelUsage);
+    let is_constant = spec.from == CostFrom::Constant;
+    let is_of_model = spec.from == CostFrom::ModelUsage;
     for (field, is_wrong, message) in [
         ("reserve", spec.reserve.is_some() && is_constant, NOT_FOR_CONSTANT),
         ("name", spec.name.is_some() && is_constant, NOT_FOR_CONSTANT),
@@ -164,7 +165,8 @@ fn weights(path: &str, rows: &[WeightsSpec], errors: &mut Errors) -> Vec<Weights
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "its bounds are checked")]
 #[expect(clippy::cast_precision_loss, reason = "the largest weight is exact")]
 fn millionths(path: &str, given: &Number, errors: &mut Errors) -> u64 {
-    let (weight, max) = (given.as_f64().unwrap_or(f64::NAN), Weights::UNITS_MAX);
+    let weight = given.as_f64().unwrap_or(f64::NAN);
+    let max = Weights::UNITS_MAX;
     if !(0.0..=max as f64).contains(&weight) {
         errors.add(path, format!("{given} is out of bounds; give 0 to {max}: what one token costs"));
     } else if weight > 0.0 && weight < MILLION.recip() {

@@ -73,7 +73,8 @@ fn override_limits(
     let mut seen = BTreeSet::new();
     for (i, spec) in given.iter().enumerate() {
         let path = format!("{path}.limits[{i}]");
-        let (name_path, name) = (format!("{path}.name"), quoted(&spec.name));
+        let name_path = format!("{path}.name");
+        let name = quoted(&spec.name);
         if spec.block_for.is_some() {
             errors.add(&format!("{path}.blockFor"), BLOCK_IN_OVERRIDE);
         }

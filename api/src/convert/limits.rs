@@ -22,7 +22,8 @@ pub(super) fn limits(given: &[LimitSpec], errors: &mut Errors) -> Vec<Option<Lim
     let mut parsed = Vec::with_capacity(given.len());
     for (i, spec) in given.iter().enumerate() {
         let path = format!("spec.limits[{i}]");
-        let (name_path, name) = (format!("{path}.name"), quoted(&spec.name));
+        let name_path = format!("{path}.name");
+        let name = quoted(&spec.name);
         check_limit_name(&name_path, &spec.name, errors);
         if !names.insert(&spec.name) {
             let duplicate = format!("{name} is a duplicate; give each limit its own name");
@@ -44,7 +45,8 @@ fn limit(path: &str, spec: &LimitSpec, errors: &mut Errors) -> Option<Limit> {
     };
     let unit = spec.unit.as_deref().and_then(|given| unit(path, algorithm, given, errors));
     let soft = soft(path, algorithm, spec.soft, errors);
-    let (limit, window_ns) = (limit?, window_ns?);
+    let limit = limit?;
+    let window_ns = window_ns?;
     let given_burst = spec.burst.filter(|_| algorithm == Algorithm::TokenBucket);
     let burst = burst(path, algorithm, given_burst, limit, limit, errors)?;
     let block_ns = spec.block_for.map_or(0, Duration::as_nanos);
@@ -219,7 +221,8 @@ pub(super) fn burst(
 
 pub(super) fn limit_spec(limit: &Limit, policy: &Policy) -> LimitSpec {
     let has_burst = limit.algorithm == Algorithm::TokenBucket && limit.burst != limit.limit;
-    let (span, calendar) = (|| window_spec(limit.window_ns), limit.calendar.as_ref());
+    let span = || window_spec(limit.window_ns);
+    let calendar = limit.calendar.as_ref();
     LimitSpec {
         name: limit.name.clone(),
         algorithm: limit.algorithm,

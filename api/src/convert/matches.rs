@@ -105,10 +105,12 @@ fn networks(path: &str, given: &[String], errors: &mut Errors) -> Vec<Network> {
 }
 
 pub(super) fn address_keys(given: &[AddressSpec], count_by: &[String], errors: &mut Errors) -> Vec<AddressKey> {
-    let (counted, mut seen): (BTreeSet<_>, _) = (count_by.iter().collect(), BTreeSet::new());
+    let counted: BTreeSet<_> = count_by.iter().collect();
+    let mut seen = BTreeSet::new();
     let mut parsed = Vec::new();
     for (i, spec) in given.iter().enumerate() {
-        let (path, key) = (format!("spec.addresses[{i}]"), quoted(&spec.key));
+        let path = format!("spec.addresses[{i}]");
+        let key = quoted(&spec.key);
         if !counted.contains(&spec.key) {
             let message = format!("{key} is not in countBy; add it there, or remove it from addresses");
             errors.add(&format!("{path}.key"), message);

@@ -34,7 +34,8 @@ impl FileSet {
             return self.add_duplicate(duplicate);
         }
         self.bindings.encoded_bytes += binding.encoded_bytes() as u64;
-        let (count_max, bytes_max) = (Binding::COUNT_MAX, Binding::TABLE_BYTES_MAX);
+        let count_max = Binding::COUNT_MAX;
+        let bytes_max = Binding::TABLE_BYTES_MAX;
         if self.read.bindings.len() as u64 >= count_max || self.bindings.encoded_bytes > bytes_max {
             let message = format!(
                 "does not fit: a cluster takes at most {count_max} bindings, with {bytes_max} bytes in all when they \

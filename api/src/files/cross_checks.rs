@@ -34,7 +34,8 @@ pub(super) fn unreachable(
     overrides: &ByPolicy<'_>,
     mut visit: impl FnMut(&Policy, FieldError) -> bool,
 ) {
-    let (index, compared) = (PolicyIndex::new(policies.iter()), Cell::new(0));
+    let index = PolicyIndex::new(policies.iter());
+    let compared = Cell::new(0);
     for policy in policies {
         let may_apply = |object: &&QuotaOverride| {
             compared.replace(compared.get() + 1) > COMPARISONS_MAX || may_overlap(&object.matches, &policy.matches)
@@ -51,10 +52,12 @@ pub(super) fn unreachable_overrides<'a>(
     policies: &[Policy],
     overrides: &ByPolicy<'a>,
 ) -> Vec<(&'a QuotaOverride, FieldError)> {
-    let (index, compared) = (PolicyIndex::new(policies.iter()), Cell::new(0));
+    let index = PolicyIndex::new(policies.iter());
+    let compared = Cell::new(0);
     let is_affordable = || compared.replace(compared.get() + 1) <= COMPARISONS_MAX;
     let first_of = |policy: &Policy| {
-        let (objects, mut with_one) = (overrides.get(&policy.name)?, policy.clone());
+        let objects = overrides.get(&policy.name)?;
+        let mut with_one = policy.clone();
         objects.iter().take_while(|_| is_affordable()).find_map(|object| {
             with_one.overrides = vec![Override {
                 matches: object.matches.clone(),
@@ -147,7 +150,8 @@ fn first_of_each(causes: Causes<'_>, message: impl Fn(&str, &str) -> String) -> 
 
 /// The warning for `count` overrides of a policy that no file contains.
 pub(super) fn policy_not_found(policy: &PolicyName, count: usize) -> FieldError {
-    let (name, others) = (policy_ref(policy), and_others(count));
+    let name = policy_ref(policy);
+    let others = and_others(count);
     FieldError::new(
         "spec.policyRef.name",
         format!("{name} is not in these files; unless the cluster has that policy, the override has no effect{others}"),

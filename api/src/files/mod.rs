@@ -153,7 +153,8 @@ impl fmt::Display for SkippedFile {
 /// # Errors
 /// A folder has no policy file, or there are errors in the files.
 pub fn read_policies(paths: &[impl AsRef<Path>], is_recursive: bool) -> Result<PolicyFiles, ReadError> {
-    let (mut set, mut skipped) = (FileSet::default(), Vec::new());
+    let mut set = FileSet::default();
+    let mut skipped = Vec::new();
     for path in paths.iter().map(AsRef::as_ref) {
         if path == Path::new(STDIN) {
             set.add_piped("the standard input", read_text(io::stdin()));
@@ -344,7 +345,8 @@ impl FileSet {
             return self.add_duplicate(duplicate);
         }
         self.overrides.encoded_bytes += object.encoded_bytes() as u64;
-        let (count_max, bytes_max) = (QuotaOverride::COUNT_MAX, QuotaOverride::TABLE_BYTES_MAX);
+        let count_max = QuotaOverride::COUNT_MAX;
+        let bytes_max = QuotaOverride::TABLE_BYTES_MAX;
         if self.read.overrides.len() as u64 >= count_max || self.overrides.encoded_bytes > bytes_max {
             let message = format!(
                 "does not fit: a cluster takes at most {count_max} overrides, with {bytes_max} bytes in all when they \
@@ -374,7 +376,9 @@ impl FileSet {
                 continue;
             }
             let file = path.display().to_string();
-            let (mut policies, mut overrides, mut bindings) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+            let mut policies = BTreeSet::new();
+            let mut overrides = BTreeSet::new();
+            let mut bindings = BTreeSet::new();
             let parsed = documents(text.as_bytes(), false, |_, document| {
                 for (_, object) in objects(document) {
                     match object {

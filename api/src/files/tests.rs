@@ -155,7 +155,8 @@ fn folder_without_policy_files_is_not_an_empty_set() {
 #[test]
 fn single_file_is_read_whatever_its_name_is() {
     let folder = tempfile::tempdir().unwrap();
-    let (file, text) = (folder.path().join("a.yaml"), folder.path().join("a.txt"));
+    let file = folder.path().join("a.yaml");
+    let text = folder.path().join("a.txt");
     fs::write(&file, POLICY).unwrap();
     fs::write(&text, POLICY).unwrap();
     fs::write(folder.path().join("b.yaml"), named("b")).unwrap();
@@ -340,7 +341,8 @@ fn overrides_with_the_same_conditions_are_a_warning_at_the_one_that_loses() {
 #[test]
 fn overrides_are_read_from_documents_lists_and_exports() {
     let expected = read_text(OVERRIDE).unwrap().overrides;
-    let (policy, indented) = (POLICY.replace('\n', "\n  "), OVERRIDE.replace('\n', "\n  "));
+    let policy = POLICY.replace('\n', "\n  ");
+    let indented = OVERRIDE.replace('\n', "\n  ");
     for text in [
         format!("{OVERRIDE}---\n{POLICY}"),
         format!("apiVersion: v1\nkind: List\nitems:\n- {indented}status: {{client: acme}}\n- {policy}"),
@@ -397,8 +399,8 @@ fn unreachable_limit_is_a_warning_until_an_override_raises_the_other() {
 #[test]
 fn override_beyond_the_limit_of_another_policy_is_a_warning() {
     let files = read_text(&format!("{POLICY}---\n{}---\n{OVERRIDE}", named("other"))).unwrap();
-    let (found, start) =
-        (words(&files.warnings), "a.yaml: document 3: spec.limits: the limit daily (1000 per 24h) can never");
+    let found = words(&files.warnings);
+    let start = "a.yaml: document 3: spec.limits: the limit daily (1000 per 24h) can never";
     assert!(found.len() == 1 && found[0].starts_with(start) && found[0].contains("shop/other"), "{found:?}");
 }
 

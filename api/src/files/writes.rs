@@ -60,7 +60,8 @@ pub fn write_warnings(
                 add(&object.name, warning);
             }
         } else if let Some(first) = objects.first() {
-            let (policy, others) = (policy_ref(name), cross_checks::and_others(objects.len()));
+            let policy = policy_ref(name);
+            let others = cross_checks::and_others(objects.len());
             let message = format!("{policy} does not exist; the override has no effect until it does{others}");
             add(&first.name, FieldError::new("spec.policyRef.name", message));
         }

@@ -14,7 +14,8 @@ const CHECK_BYTES_USUAL: usize = 60;
 
 /// For each byte, whether it is a quote, a backslash or a control character.
 const ENDS_PLAIN_TEXT: [bool; 256] = {
-    let (mut ends, mut byte) = ([false; 256], 0_u8);
+    let mut ends = [false; 256];
+    let mut byte = 0_u8;
     while byte < 128 {
         ends[byte as usize] = matches!(byte, b'"' | b'\\' | ..b' ');
         byte += 1;
@@ -75,7 +76,8 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Reads a check into a request that has the [`defaults`].
     fn check(&mut self, Request { domain, descriptors, hits }: &mut Request) -> Option<()> {
-        let (mut has_domain, mut has_hits) = (false, false);
+        let mut has_domain = false;
+        let mut has_hits = false;
         self.token("{").then_some(())?;
         loop {
             if descriptors.is_empty() && self.name(r#""descriptors""#) {

@@ -78,7 +78,8 @@ pub fn parse_policy_set(body: &[u8]) -> Result<ParsedSet, SetError> {
         _ => None,
     };
     read.errors.extend(reserved.map(|why| FieldError::new("owner", format!("{why}; use api, files or operator"))));
-    let (mut bytes, max) = (0, usize::try_from(Policy::TABLE_BYTES_MAX).unwrap_or(usize::MAX));
+    let mut bytes = 0;
+    let max = usize::try_from(Policy::TABLE_BYTES_MAX).unwrap_or(usize::MAX);
     for (path, value) in entries("policies", set.policies.as_deref().unwrap_or_default()) {
         match value {
             _ if read.is_full() => break,
@@ -137,7 +138,8 @@ pub fn parse_override_batch(body: &[u8]) -> Result<ParsedBatch, Vec<FieldError>>
         envelope(&text)
     };
     let batch = batch.map_err(|error| vec![error])?;
-    let (mut read, mut delete) = (ParsedObjects::default(), Vec::new());
+    let mut read = ParsedObjects::default();
+    let mut delete = Vec::new();
     if matches!(batch.owner, Some(Owner::Builtin | Owner::Files)) {
         read.errors.push(FieldError::new("owner", "cannot write a batch; use direct, api or operator"));
     }

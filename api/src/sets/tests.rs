@@ -72,7 +72,8 @@ fn policy_set_that_expands_beyond_the_maximum_size_is_refused() {
         .map(|i| format!(r#"{{"match":[{{"key":"k","exact":"{i}"}}],"limits":[{{"name":"{name}","limit":2}}]}}"#))
         .collect();
     let policy = |i| {
-        let (limits, overrides) = (limits.join(","), overrides.join(","));
+        let limits = limits.join(",");
+        let overrides = overrides.join(",");
         format!(
             r#"{{"apiVersion":"quorate.dev/v1alpha1","kind":"QuotaPolicy","metadata":{{"name":"p{i}"}},
                 "spec":{{"limits":[{limits}],"overrides":[{overrides}]}}}}"#
@@ -98,7 +99,8 @@ fn quota_override(name: &str) -> String {
 #[test]
 fn set_has_overrides_only_if_it_names_them() {
     // A policy and an override may have the same name.
-    let (search, other) = (quota_override("search"), quota_override("other"));
+    let search = quota_override("search");
+    let other = quota_override("other");
     for (fields, count) in [
         (format!("[{POLICY}]"), None),
         (format!(r#"[{POLICY}],"overrides":null"#), None),

@@ -109,7 +109,8 @@ impl<'a> MatchedRequests<'a> {
                 || (wanted.value == ValueMatch::Any && self.policy.count_by.contains(&wanted.key))
         };
         let is_shared = |key: &String| {
-            let ((own_v4, own_v6), (v4, v6)) = (prefixes(self.policy, key), prefixes(general, key));
+            let (own_v4, own_v6) = prefixes(self.policy, key);
+            let (v4, v6) = prefixes(general, key);
             self.policy.count_by.contains(key) && v4 <= own_v4 && v6 <= own_v6
         };
         // The counters of a policy also count its requests that an inline override does not match.

@@ -23,7 +23,8 @@ fn found(policy: &Policy, general: &Policy) -> Vec<String> {
 
 #[test]
 fn higher_limit_for_one_client_is_reported_with_the_remedy() {
-    let (acme, general) = (daily("acme", ACME, 1_000_000), daily("search", "", 10_000));
+    let acme = daily("acme", ACME, 1_000_000);
+    let general = daily("search", "", 10_000);
     assert_eq!(
         found(&acme, &general),
         [
@@ -109,7 +110,8 @@ fn limit_is_reported_only_if_no_timing_reaches_it() {
 
 #[test]
 fn limit_that_is_soft_adjustable_or_in_another_unit_hides_nothing() {
-    let (wide, tight) = ("CalendarWindow, period: Month, limit: 1000", "CalendarWindow, period: Month, limit: 10");
+    let wide = "CalendarWindow, period: Month, limit: 1000";
+    let tight = "CalendarWindow, period: Month, limit: 10";
     let own = policy("own", ACME, &format!("{wide}, unit: Tokens"));
     let softened = format!("overrides: [{{{ACME} limits: [{{name: l, soft: true}}]}}],");
     for (fields, limit) in [

@@ -40,7 +40,9 @@ fn is_faster(one: &Limit, other: &Limit) -> bool {
 
 /// An upper bound of the hits that a limit admits in any span of this length.
 fn admitted_within(limit: &Limit, span_ns: u64) -> u128 {
-    let (hits, span, window) = (u128::from(limit.limit), u128::from(span_ns), u128::from(limit.window_ns.max(1)));
+    let hits = u128::from(limit.limit);
+    let span = u128::from(span_ns);
+    let window = u128::from(limit.window_ns.max(1));
     match limit.algorithm {
         Algorithm::TokenBucket => u128::from(limit.burst) + (hits * span).div_ceil(window),
         Algorithm::SlidingWindow => hits * span.div_ceil(window),
@@ -63,7 +65,8 @@ fn longest_window_ns(limit: &Limit) -> u64 {
 }
 
 pub(super) fn describe(limit: &Limit) -> String {
-    let (hits, window) = (limit.limit, Duration::from_nanos(limit.window_ns).unwrap_or(Duration::MAX));
+    let hits = limit.limit;
+    let window = Duration::from_nanos(limit.window_ns).unwrap_or(Duration::MAX);
     let hits = limit.unit.as_ref().map_or_else(|| hits.to_string(), |unit| format!("{hits} {unit}"));
     match (&limit.calendar, limit.algorithm) {
         (Some(calendar), _) => format!("{hits} per {}", format!("{:?}", calendar.period).to_lowercase()),

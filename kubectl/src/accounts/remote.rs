@@ -61,7 +61,8 @@ impl Pod {
         if copied.is_err() {
             let _ = child.kill();
         }
-        let (status, (has_printed, mark)) = (child.wait().map_err(cannot_run)?, copied?);
+        let status = child.wait().map_err(cannot_run)?;
+        let (has_printed, mark) = copied?;
         let Messages { is_explained, refusal } = messages.join().unwrap_or_default();
         let is_invalid = status.code() == Some(INVALID.into());
         let Some(refusal) = refusal else { return Ok(mark.ok_or(Failed { has_printed, is_explained, is_invalid })) };
@@ -82,7 +83,8 @@ pub fn print(out: &mut impl Write, bytes: &[u8]) -> Result<(), Failure> {
 
 /// Returns whether there was any output, and the line of the mark if all of it has arrived.
 fn copy_until_mark(from: impl Read, out: &mut impl Write) -> Result<(bool, Option<String>), Failure> {
-    let (mut from, mut has_printed) = (BufReader::with_capacity(64 << 10, from), false);
+    let mut from = BufReader::with_capacity(64 << 10, from);
+    let mut has_printed = false;
     while let Ok(bytes @ [_, ..]) = from.fill_buf() {
         let mark = bytes.iter().position(|byte| *byte == 0);
         let length = mark.unwrap_or(bytes.len());

@@ -12,7 +12,8 @@ const KIND: &str = "RateLimitCluster";
 /// `None` for a cluster without backups.
 pub fn backups(cluster: &Value, now: Timestamp) -> Option<Finding> {
     let spec = cluster["spec"]["backup"].as_object()?;
-    let (about, status) = (format!("{KIND} {}", name(cluster)), &cluster["status"]["backup"]);
+    let about = format!("{KIND} {}", name(cluster));
+    let status = &cluster["status"]["backup"];
     let own_name = cluster["metadata"]["name"].as_str().unwrap_or_default();
     let remedy = |reason: Reason| reason.remedy_for(own_name);
     let text = |field: &str| status[field].as_str();
@@ -55,7 +56,9 @@ mod tests {
 
     #[test]
     fn backups_that_fail_are_overdue_or_are_not_scheduled_are_problems() {
-        let (first, second, future) = ("2020-01-01T00:00:00Z", "2020-01-02T00:00:00Z", "2999-01-01T00:00:00Z");
+        let first = "2020-01-01T00:00:00Z";
+        let second = "2020-01-02T00:00:00Z";
+        let future = "2999-01-01T00:00:00Z";
         let failed = json!({"lastSuccessTime": first, "lastFailureTime": second, "lastFailure": "403"});
         for (status, level, part) in [
             (json!({"problem": "exceeded quota"}), "PROBLEM", "not scheduled: exceeded quota"),

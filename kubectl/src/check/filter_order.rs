@@ -178,7 +178,8 @@ impl Attachment<'_> {
 
     /// Whether a policy targets the whole object, or one of the sections that count.
     fn targets(&self, policy: &Value, object: &Value, counts: impl Fn(&str) -> bool) -> bool {
-        let (spec, is_local) = (&policy["spec"], namespace(policy) == namespace(object));
+        let spec = &policy["spec"];
+        let is_local = namespace(policy) == namespace(object);
         let is_named = items(&spec["targetRefs"]).iter().chain([&spec["targetRef"]]).any(|target| {
             target["kind"] == object["kind"]
                 && target["name"] == object["metadata"]["name"]

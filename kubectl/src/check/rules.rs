@@ -360,9 +360,11 @@ pub fn binding_problems(binding: &Value) -> Vec<Finding> {
     if !is_current(binding) {
         return vec![unmanaged(kind, binding)];
     }
-    let (mut problems, mut reasons) = (Vec::new(), BTreeSet::new());
+    let mut problems = Vec::new();
+    let mut reasons = BTreeSet::new();
     for cause in causes(binding) {
-        let (problem, reason) = (message(kind, binding, cause), cause["reason"].as_str().unwrap_or_default());
+        let problem = message(kind, binding, cause);
+        let reason = cause["reason"].as_str().unwrap_or_default();
         // That nothing counts is one problem of the whole binding, however each ancestor words it.
         let is_repeated = !reasons.insert(reason) && reason == WarningReason::CountsNothing.as_str();
         if !is_repeated && !problems.contains(&problem) {
@@ -382,7 +384,8 @@ fn overrides(overrides: &[Value]) -> Vec<Finding> {
             overrides.iter().filter(|object| is_current(object)).filter_map(|object| condition(object, "Enforced"));
         enforced.filter(|condition| condition["reason"] == reason.as_str()).count()
     };
-    let (in_force, expired) = (count(Reason::OnEveryMember), count(Reason::Expired));
+    let in_force = count(Reason::OnEveryMember);
+    let expired = count(Reason::Expired);
     let see = "see: kubectl get quotaoverrides --all-namespaces";
     let mut findings = Vec::new();
     findings.extend((in_force > 0).then(|| Finding::fine(format!("QuotaOverrides in force: {in_force}"))));

@@ -218,7 +218,8 @@ impl Restore<'_> {
     }
 
     fn complete(&self, mut request: RestoreRequest, file: &Path) -> Result<(), Failure> {
-        let (kubectl, cluster) = (self.kubectl, self.cluster);
+        let kubectl = self.kubectl;
+        let cluster = self.cluster;
         let mut is_sent = false;
         loop {
             let (step, snapshot) = self.wait_until(|snapshot| match snapshot.next_step(request.phase, is_sent) {

@@ -236,7 +236,9 @@ mod tests {
 
     #[test]
     fn restore_interrupted_anywhere_takes_only_safe_steps_and_finishes() {
-        let (mut seen, mut open, mut ends) = (HashSet::new(), vec![BEGUN], 0);
+        let mut seen = HashSet::new();
+        let mut open = vec![BEGUN];
+        let mut ends = 0;
         while let Some(world) = open.pop() {
             if !seen.insert(world) {
                 continue;

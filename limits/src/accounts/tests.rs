@@ -97,7 +97,8 @@ impl World {
     }
 
     fn settle_tokens(&mut self, number: u128, tokens: u64) -> Settled {
-        let (reservation, costs) = (ReservationId(number), [("tokens", tokens)].into_iter().collect());
+        let reservation = ReservationId(number);
+        let costs = [("tokens", tokens)].into_iter().collect();
         match self.reservation(ReservationCommand::SettleCosts { reservation, hits: None, costs }) {
             ReservationOutcome::SettledCosts(settled) => settled.costs[0].1,
             other => panic!("{other:?}"),
@@ -108,7 +109,9 @@ impl World {
         let rules = self.machine.rules();
         let (revision, charge) =
             rules.match_account(&policy_name("p"), client, rules.date(ClusterTime(self.now))).unwrap();
-        let (fingerprint, limit, id) = (Adjust::fingerprint(client, limit, how), limit.to_owned(), id.to_owned());
+        let fingerprint = Adjust::fingerprint(client, limit, how);
+        let limit = limit.to_owned();
+        let id = id.to_owned();
         Box::new(Adjust { revision, charge, limit, change: how, id, fingerprint, by: "shop".to_owned() })
     }
 
@@ -266,7 +269,8 @@ fn full_share_refuses_new_clients_and_adjustments_but_no_client_with_an_account(
 #[test]
 fn grant_that_would_saturate_is_refused_and_its_id_stays_free() {
     for sign in [1, -1] {
-        let (mut world, largest) = (world(billed(vec![monthly()])), sign * Limit::LIMIT_MAX.cast_signed());
+        let mut world = world(billed(vec![monthly()]));
+        let largest = sign * Limit::LIMIT_MAX.cast_signed();
         (1..=9).for_each(|number| world.grant(&number.to_string(), ("a", "month"), largest));
         assert_eq!(world.adjust("10", ("a", "month"), AccountChange::Grant(largest)), AccountOutcome::OutOfBounds);
         world.grant("10", ("a", "month"), -largest);
@@ -339,7 +343,9 @@ fn pages_have_each_account_once() {
     let mut world = world(billed(vec![monthly()]));
     world.send(vec![Command::SetCountersMax(100_000)]);
     world.send((0..700).map(|id| world.command(&tokens(&id.to_string(), 1))).collect());
-    let (mut next, mut clients, mut pages) = (Some(AccountPosition::default()), Vec::new(), 0);
+    let mut next = Some(AccountPosition::default());
+    let mut clients = Vec::new();
+    let mut pages = 0;
     while let Some(from) = next {
         let page = world.machine.accounts(&policy_name("p"), from).unwrap();
         clients.extend(page.periods(PeriodSpan::Open).map(|(_, it)| it.client[0].1.parse::<u32>().unwrap()));

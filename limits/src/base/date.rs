@@ -110,7 +110,8 @@ impl ClusterDate {
 
     /// Applies [`Part::SetDate`](crate::Part::SetDate).
     pub(crate) fn set(&mut self, offset_ns: Option<i64>, now: ClusterTime, level: Level) {
-        let (before, before_ns) = (self.estimate(now), self.offset_ns);
+        let before = self.estimate(now);
+        let before_ns = self.offset_ns;
         (self.offset_ns, self.is_confirmed, self.clocks_agree) =
             (offset_ns.or(self.offset_ns), true, offset_ns.is_some());
         if level.keeps_calendar_ends() {

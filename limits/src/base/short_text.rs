@@ -2,7 +2,8 @@
 
 /// `one == other`.
 pub(crate) fn same(one: &str, other: &str) -> bool {
-    let (one, other) = (one.as_bytes(), other.as_bytes());
+    let one = one.as_bytes();
+    let other = other.as_bytes();
     one.len() == other.len()
         && match one.len() {
             4..8 => same_ends::<4>(one, other),

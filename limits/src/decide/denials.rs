@@ -172,7 +172,8 @@ impl<'a> DecisionContext<'a> {
 
     /// The counters of each client that gets accounts because one of them is running, or because it has new keys.
     fn adopted_clients<'r>(&self, asked: &[AskedAccount<'r>]) -> BTreeSet<&'r [CounterId]> {
-        let (mut adopted, mut taken) = (BTreeSet::new(), BTreeMap::<PolicyId, u64>::new());
+        let mut adopted = BTreeSet::new();
+        let mut taken = BTreeMap::<PolicyId, u64>::new();
         for accounts in asked.chunk_by(|one, other| one.charge.counters == other.charge.counters) {
             let is_due = |open: &OpenAccount<'_>| open.has_new_keys || matches!(open.novelty, Novelty::Adoption { .. });
             let Some(first) = accounts.iter().find(|it| is_due(&it.open)) else { continue };

@@ -14,11 +14,13 @@ impl DecisionContext<'_> {
         if !self.has_expiring_override(charges) {
             return;
         }
-        let (mut states, mut writes) = (limits.iter_mut(), Writes::default());
+        let mut states = limits.iter_mut();
+        let mut writes = Writes::default();
         let all_later: Vec<_> = charges.iter().map(|charge| self.after_expiry(charge)).collect();
         for (charge, later) in charges.iter().zip(&all_later) {
             let Some(row) = self.table.row(charge.policy) else { continue };
-            let (expires_in_ns, overridden) = (self.expires_in_ns(charge), later.resolved.overridden);
+            let expires_in_ns = self.expires_in_ns(charge);
+            let overridden = later.resolved.overridden;
             let is_exempt = self.overrides.stated_limits(row, overridden).is_some_and(|limits| limits.is_empty());
             let on_hits = self
                 .limits_of(row, later)

@@ -63,20 +63,19 @@ impl DecisionContext<'_> {
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
-        let (policy, demand @ Demand { hits, admission }) =
-            (charge.policy, self.demand(row, charge, (limit, at), limit.soft));
+        let policy = charge.policy;
+        let demand @ Demand { hits, admission } = self.demand(row, charge, (limit, at), limit.soft);
         if self.level.has_variants() && limit.has_variants() {
             let stored = self.counters.get_labelled(id, policy);
             let is_overridden = charge.resolved.overridden != Overridden::None;
             // A later charge of the same request would take an earlier one for one without an override.
             let is_first = !may_repeat || (!is_overridden && writes.get(id).is_none());
             if is_first && self.stays_plain((row, charge), (limit, at), stored.as_ref()) {
-                let (value, algorithm) = (stored.as_ref().map(|(value, _)| value), limit.algorithm);
+                let value = stored.as_ref().map(|(value, _)| value);
+                let algorithm = limit.algorithm;
                 let label = stored.as_ref().map(|(_, label)| *label).filter(|label| *label != Label::default());
-                let (label, weight) = (
-                    label.unwrap_or_else(|| self.label(limit)).overridden(is_overridden),
-                    value.map_or(0, CounterValue::weight),
-                );
+                let label = label.unwrap_or_else(|| self.label(limit)).overridden(is_overridden);
+                let weight = value.map_or(0, CounterValue::weight);
                 let (Evaluation { charged, limit_state }, forgiven) =
                     self.evaluate(value, admission, (limit, &[]), (id, policy), hits);
                 let write = Write { charged, id, policy, algorithm, label, hits, forgiven, weight, repeated: false };
@@ -99,9 +98,13 @@ impl DecisionContext<'_> {
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
-        let (policy, Demand { hits, admission: checked }) = (charge.policy, demand);
-        let (earlier, label) = (writes.get(id).map_or(0, |write| write.hits), self.label(limit));
-        let (hits, shared, views) = (hits.saturating_add(earlier), id, &*self.views(row, limit));
+        let policy = charge.policy;
+        let Demand { hits, admission: checked } = demand;
+        let earlier = writes.get(id).map_or(0, |write| write.hits);
+        let label = self.label(limit);
+        let hits = hits.saturating_add(earlier);
+        let shared = id;
+        let views = &*self.views(row, limit);
         let write = |id: CounterId, limit: &Limit, admission: Admission, writes: &mut Writes| {
             let sharing = if id == shared { views } else { &[] };
             let value = self.counters.get(id, policy);
@@ -110,7 +113,8 @@ impl DecisionContext<'_> {
                 None => self.evaluate(value.as_ref(), admission, (limit, sharing), (id, policy), hits),
                 Some(window) => (self.evaluate_in(&window, admission, (id, policy), hits), 0),
             };
-            let (algorithm, weight) = (limit.algorithm, value.map_or(0, |value| value.weight()));
+            let algorithm = limit.algorithm;
+            let weight = value.map_or(0, |value| value.weight());
             writes.put(
                 Write { charged, id, policy, algorithm, label, hits, forgiven, weight, repeated: false },
                 may_repeat,
@@ -201,7 +205,8 @@ impl DecisionContext<'_> {
         id: (CounterId, PolicyId),
         hits: i64,
     ) -> (Evaluation, u64) {
-        let (now, size) = (self.now, hits.unsigned_abs());
+        let now = self.now;
+        let size = hits.unsigned_abs();
         let written = |charged: CounterValue| Evaluation {
             limit_state: self.evaluate_plain(Some(&charged), limit, 0).limit_state,
             charged: Some(charged),

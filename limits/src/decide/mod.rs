@@ -114,7 +114,9 @@ impl<'a> DecisionContext<'a> {
         self.verify_revision(revision, charges)?;
         let Decision { admitted, limits } = decision;
         limits.clear();
-        let (mut denied, mut domain, mut uncharged) = (false, None, SmallVec::<[PolicyId; 2]>::new());
+        let mut denied = false;
+        let mut domain = None;
+        let mut uncharged = SmallVec::<[PolicyId; 2]>::new();
         for charge in charges {
             let (row, object) = self.verified_row(revision, charge, &mut domain).inspect_err(|_| writes.clear())?;
             let shadow = row.policy.enforcement == Enforcement::Shadow;

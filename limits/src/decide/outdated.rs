@@ -64,7 +64,8 @@ impl<'a> DecisionContext<'a> {
     /// The outcome of a request that would begin periods of these accounts, and lacks their bounds.
     #[cold]
     pub fn ask_for_calendars(&self, unresolved: Vec<(CounterId, Calendar)>) -> Outcome {
-        let (date, by_account) = (self.account_clock().today, unresolved.into_iter().collect());
+        let date = self.account_clock().today;
+        let by_account = unresolved.into_iter().collect();
         Outcome::OtherCalendars(Box::new(OtherCalendars { date, by_account }))
     }
 
@@ -99,7 +100,8 @@ impl<'a> DecisionContext<'a> {
         if row.calendars == 0 || charge.counters.is_empty() {
             return None;
         }
-        let (date, periods) = (self.date.at(self.now), &charge.resolved.periods);
+        let date = self.date.at(self.now);
+        let periods = &charge.resolved.periods;
         let is_present = date.is_some_and(|date| periods.iter().all(|period| period.contains(date)));
         (!is_present || periods.len() != row.calendars).then_some(Outcome::OtherDate(date))
     }

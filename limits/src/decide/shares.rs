@@ -55,7 +55,9 @@ impl DecisionContext<'_> {
             return None;
         }
         let mut room = self.counters_max.saturating_sub(self.counters.weight());
-        let (mut squeezed, mut new_clients, mut least_growth) = (BTreeSet::new(), None, None);
+        let mut squeezed = BTreeSet::new();
+        let mut new_clients = None;
+        let mut least_growth = None;
         let prepaid = self.prepaid_policies(charges);
         for CounterDemand { policy, new, growth } in needs {
             if prepaid.get(&policy) == Some(&true) {
@@ -160,7 +162,8 @@ impl DecisionContext<'_> {
 
     /// For each policy, the weight of the new counters of those clients that have neither a counter nor a slot in it yet.
     fn new_clients(&self, charges: &[Charge], writes: &Writes) -> BTreeMap<PolicyId, u64> {
-        let (mut weights, mut seen) = (BTreeMap::new(), BTreeSet::new());
+        let mut weights = BTreeMap::new();
+        let mut seen = BTreeSet::new();
         for Charge { policy, counters, .. } in charges {
             let is_known = |id: &CounterId| {
                 self.counters.get(*id, *policy).is_some() || self.reservations.charges.slots_in_use(*id, self.now) > 0

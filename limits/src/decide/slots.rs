@@ -40,7 +40,9 @@ impl DecisionContext<'_> {
             let taken = if self.level.sums_slots_after_denial() { taken } else { earlier };
             (LimitState { retry_ns, exceeded: true, ..self.slots_state(id, limit, 0) }, taken)
         };
-        let (policy, algorithm, hits) = (charge.policy, limit.algorithm, taken.cast_signed());
+        let policy = charge.policy;
+        let algorithm = limit.algorithm;
+        let hits = taken.cast_signed();
         writes.put(
             Write {
                 charged: None,

@@ -55,13 +55,15 @@ impl<'a> DecisionContext<'a> {
         may_repeat: bool,
         writes: &mut Writes,
     ) -> LimitState {
-        let (&CounterSite { id, policy, .. }, applied) = (site, applied(charge, limit));
+        let &CounterSite { id, policy, .. } = site;
+        let applied = applied(charge, limit);
         let earlier = writes.get(id).map(|write| write.hits);
         let mut limits = match writes.shared.remove(&id) {
             Some(shared) => shared.limits,
             None => earlier.map(|_| Applied::new(site.plain, false)).into_iter().collect(),
         };
-        let (hits, mut variants) = (demand.hits.saturating_add(earlier.unwrap_or(0)), site.load(&applied, self.now));
+        let hits = demand.hits.saturating_add(earlier.unwrap_or(0));
+        let mut variants = site.load(&applied, self.now);
         limits.retain(|other| other.limit.terms() != limit.terms() || other.is_overridden != applied.is_overridden);
         limits.push(applied);
         let needed = match demand.admission {
@@ -70,7 +72,9 @@ impl<'a> DecisionContext<'a> {
             Admission::Unchecked => hits.min(0),
         };
         let mut state = variants.state(limit, needed);
-        let (mut stored, mut forgiven, amount) = (None, 0, hits.unsigned_abs());
+        let mut stored = None;
+        let mut forgiven = 0;
+        let amount = hits.unsigned_abs();
         if !state.exceeded && (hits > 0 || (hits < 0 && !variants.is_empty())) {
             if hits > 0 {
                 forgiven = amount - variants.charge(&limits, amount);
@@ -84,8 +88,10 @@ impl<'a> DecisionContext<'a> {
         if may_repeat || !views.is_empty() {
             writes.shared.insert(id, SharedCounter { limits, views });
         }
-        let ((charged, label), algorithm) = (stored.unzip(), limit.algorithm);
-        let (label, weight) = (label.unwrap_or_default(), self.counters.get(id, policy).map_or(0, |it| it.weight()));
+        let (charged, label) = stored.unzip();
+        let algorithm = limit.algorithm;
+        let label = label.unwrap_or_default();
+        let weight = self.counters.get(id, policy).map_or(0, |it| it.weight());
         writes
             .put(Write { charged, id, policy, algorithm, label, hits, forgiven, weight, repeated: false }, may_repeat);
         state

@@ -72,7 +72,8 @@ fn create(
 
 /// The reply to an operation on one key, and the key afterwards.
 fn evaluate(operation: &KeyOperation, entry: Option<KeyEntry>, clock: KeyClock) -> (KeyReply, Option<KeyEntry>) {
-    let (now, unchanged) = (clock.now, |reply| (reply, entry));
+    let now = clock.now;
+    let unchanged = |reply| (reply, entry);
     let expiry =
         |ms: Option<u64>| ms.map_or(KeyReply::NoExpiry, |ms| KeyReply::Value(ms.try_into().unwrap_or(i64::MAX)));
     match (*operation, entry.map(|entry| entry.value)) {
@@ -125,7 +126,8 @@ fn evaluate(operation: &KeyOperation, entry: Option<KeyEntry>, clock: KeyClock) 
 }
 
 fn holds(ExpiryCondition { has_expiry, change }: ExpiryCondition, present_ms: Option<u64>, new_ms: i64) -> bool {
-    let (present, new) = (present_ms.map_or(i128::MAX, i128::from), i128::from(new_ms));
+    let present = present_ms.map_or(i128::MAX, i128::from);
+    let new = i128::from(new_ms);
     has_expiry.is_none_or(|wanted| wanted == present_ms.is_some())
         && change.is_none_or(|change| match change {
             ExpiryChange::Later => new > present,

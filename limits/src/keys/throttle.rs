@@ -11,7 +11,8 @@ pub(super) fn throttle(
     quantity: i64,
 ) -> (Throttled, ClusterTime) {
     let interval = i128::from(interval_ns.max(1));
-    let (capacity, cost) = (interval.saturating_mul(limit.into()), interval.saturating_mul(quantity.into()));
+    let capacity = interval.saturating_mul(limit.into());
+    let cost = interval.saturating_mul(quantity.into());
     let used = i128::from(full_at.0.saturating_sub(now.0));
     let wanted = used.saturating_add(cost).max(0);
     // Use that lasts beyond the end of cluster time cannot be stored, so it is not admitted.

@@ -260,7 +260,9 @@ impl Change<'_> {
             _ => self.tables.end_of(&name.domain, holder),
         });
         let free = Some(self.tables.free_at(lock)).filter(|free_at| *free_at > self.now);
-        let (mut first, mut bytes, mut permits) = (ends.chain(free).min(), lock.held_bytes(name), 0);
+        let mut first = ends.chain(free).min();
+        let mut bytes = lock.held_bytes(name);
+        let mut permits = 0;
         for waiter in &lock.queue {
             let is_asking = waiter.is_asking(self.now);
             let changes = if is_asking { waiter.until } else { waiter.leaves_at() };
@@ -312,7 +314,10 @@ impl Change<'_> {
             return full;
         }
         let mut ahead = lock.queue.iter().take(place.unwrap_or(lock.queue.len()));
-        let (owner, id, permits, delay_ns) = (Arc::clone(owner), Arc::clone(id), *permits, *delay_ns);
+        let owner = Arc::clone(owner);
+        let id = Arc::clone(id);
+        let permits = *permits;
+        let delay_ns = *delay_ns;
         if self.tables.free_at(lock) <= self.now
             && lock.has_room(permits)
             && !ahead.any(|it| self.tables.is_eligible(it, self.now))
@@ -328,7 +333,8 @@ impl Change<'_> {
         let Some(wait) = wait.filter(|wait| wait.for_ns > 0) else {
             return LockOutcome::Held(self.tables.status_of(name, lock, self.now));
         };
-        let (since, until) = (self.now, self.after(wait.for_ns));
+        let since = self.now;
+        let until = self.after(wait.for_ns);
         let waiter = LockWaiter { owner, id, ttl_ns: *ttl_ns, permits, delay_ns, ask: wait.ask, node, since, until };
         // Without room for both, a repetition takes the place of the earlier request.
         if let Some(at) = ended.or(place.filter(|_| is_full)) {
@@ -452,7 +458,8 @@ impl Change<'_> {
         if self.tables.owners.get(name).is_some_and(|owner| owner.first_end <= self.now) {
             self.locks_of(name);
         }
-        let (until, last_token) = (self.after(ttl_ns), self.tables.last_token);
+        let until = self.after(ttl_ns);
+        let last_token = self.tables.last_token;
         let first_end = self.tables.first_restored_end(name).map_or(until, |end| end.min(until));
         let owner = self.tables.owners.get_mut(name).filter(|owner| !owner.locks.is_empty()).map(Arc::make_mut);
         match owner {

@@ -384,7 +384,8 @@ fn queue_and_memory_are_bounded() {
 fn holder_that_asks_again_with_fewer_permits_is_refused_or_bound_by_them() {
     let mut world = world();
     let shared = |owner| Acquire { permits: 1000, ..acquire("l", owner) };
-    let (first, second) = (world.token(shared("r1")), world.token(shared("r2")));
+    let first = world.token(shared("r1"));
+    let second = world.token(shared("r2"));
     assert!(
         matches!(world.lock(LockCommand::Acquire(acquire("l", "r1"))), LockOutcome::Held(status) if status.holders == 2)
     );

@@ -159,8 +159,10 @@ fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard:
     }
     spending.is_report = take_or_default(bytes)?;
     spending.client = take(bytes)?;
-    let (keys, lead) = (take_keys(bytes)?, take_or_default(bytes)?);
-    let (repeats_costs, other_periods) = (take_or_default(bytes)?, take_or_default(bytes)?);
+    let keys = take_keys(bytes)?;
+    let lead = take_or_default(bytes)?;
+    let repeats_costs = take_or_default(bytes)?;
+    let other_periods = take_or_default(bytes)?;
     spending.terms =
         Some(ChargeTerms { keys, lead, repeats_costs, other_periods, time: take_or_default(bytes)?, past_keys: None });
     Ok(rest)
@@ -188,7 +190,8 @@ pub(crate) fn take_or_default<T: Default + DeserializeOwned>(bytes: &mut &[u8]) 
 /// Like [`take_number`] for a number that usually has several bytes, such as a date.
 #[inline(always)]
 pub(crate) fn take_long_number(bytes: &mut &[u8]) -> postcard::Result<u64> {
-    let (all, mut number) = (*bytes, 0);
+    let all = *bytes;
+    let mut number = 0;
     // Nine bytes cannot overflow.
     for at in 0..9 {
         let Some(&byte) = all.get(at) else { break };

@@ -285,7 +285,8 @@ pub fn decode_outcomes(bytes: &[u8]) -> Result<Vec<PartOutcome>, CodecError> {
 
 /// Decodes a list of commands without keeping them, and returns their number.
 fn skip_commands(list: &mut &[u8]) -> postcard::Result<usize> {
-    let (count, mut decoded) = (take(list)?, Vec::with_capacity(1));
+    let count = take(list)?;
+    let mut decoded = Vec::with_capacity(1);
     for _ in 0..count {
         take_commands(list, 1, &mut decoded)?;
     }

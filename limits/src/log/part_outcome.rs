@@ -121,7 +121,8 @@ pub struct OutcomeDecoder<'a> {
 impl OutcomeDecoder<'_> {
     /// Appends the next `count` outcomes to a list, or as many as there are. Decisions are written where they stay.
     pub fn take_into(&mut self, count: usize, list: &mut SmallVec<[Outcome; 1]>) {
-        let (before, count) = (list.len(), count.min(self.left));
+        let before = list.len();
+        let count = count.min(self.left);
         list.reserve_exact(count);
         list.resize_with(before + count, || Outcome::Decided(Decision::default()));
         self.left -= count;
@@ -174,7 +175,8 @@ impl fmt::Debug for EncodedOutcomes {
 
 impl Serialize for EncodedOutcomes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (mut list, mut outcomes) = (serializer.serialize_seq(Some(self.count))?, self.iter());
+        let mut list = serializer.serialize_seq(Some(self.count))?;
+        let mut outcomes = self.iter();
         for _ in 0..self.count {
             list.serialize_element(&outcomes.next().ok_or_else(|| S::Error::custom("an outcome is not valid"))?)?;
         }

@@ -142,7 +142,9 @@ mod tests {
 
     #[test]
     fn values_of_any_content_come_back() {
-        let (ten, hundred, longest) = ("x".repeat(10), "é".repeat(50), ":".repeat(COUNTED_BYTES_MAX));
+        let ten = "x".repeat(10);
+        let hundred = "é".repeat(50);
+        let longest = ":".repeat(COUNTED_BYTES_MAX);
         let values = ["", "3:abc", "\0", &ten, &hundred, &longest, ""];
         assert_eq!(ClientValues::of(&values).iter().collect::<Vec<_>>(), values);
     }

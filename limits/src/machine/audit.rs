@@ -5,7 +5,8 @@ use super::StateMachine;
 impl StateMachine {
     /// The first table whose indexes differ from those of `rebuilt`, which was restored from a snapshot of this state.
     pub fn stale_index(&self, rebuilt: &Self) -> Option<&'static str> {
-        let (own, other) = (&self.state, &rebuilt.state);
+        let own = &self.state;
+        let other = &rebuilt.state;
         let tables = [
             ("policies", own.table == other.table || !own.level.traces_refunds()),
             ("overrides", own.overrides == other.overrides),

@@ -63,7 +63,8 @@ impl StateMachine {
     }
 
     fn apply_parts(&mut self, bytes: &mut &[u8], long_work: LongWork) -> postcard::Result<OpenBatch> {
-        let (mut open, mut stretch) = (self.open_batch(take(bytes)?), Vec::<Command>::new());
+        let mut open = self.open_batch(take(bytes)?);
+        let mut stretch = Vec::<Command>::new();
         for _ in 0..take::<usize>(bytes)? {
             let (session, sequence, count) = match take_part_head(bytes)? {
                 PartHead::Commands { session, sequence, count } => (session, sequence, count),
@@ -166,7 +167,8 @@ mod tests {
     #[test]
     fn machine_answers_nothing_after_a_damaged_batch() {
         let mut world = World::new(vec![policy("p")]);
-        let (part, read) = (decisions(&mut world, STRETCH + 1), world.command(&client("0", 0)));
+        let part = decisions(&mut world, STRETCH + 1);
+        let read = world.command(&client("0", 0));
         let bytes = world.batch(vec![part]).encode();
         let error = world.machine.apply_encoded(&bytes[..bytes.len() - 1], |step| step()).unwrap_err();
         assert!(matches!(error, CodecError::Malformed { what: "batch", .. }), "{error}");

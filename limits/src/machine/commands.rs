@@ -111,7 +111,8 @@ impl StateMachine {
     /// The waiting requests that can have their slots now.
     pub(super) fn call_waiters(&mut self) -> Vec<ReservationId> {
         let ReplicatedState { now, reservations, locks, slot_queues, .. } = &mut self.state;
-        let (now, index) = (*now, &reservations.charges);
+        let now = *now;
+        let index = &reservations.charges;
         let paused_until = locks.pause().until;
         let usage = |counter| {
             if now < paused_until {
@@ -124,7 +125,8 @@ impl StateMachine {
     }
 
     fn stage(&mut self, command: &StagingCommand, touched: &mut BTreeSet<String>) -> Outcome {
-        let (now, is_reached) = (self.state.now, self.state.level.stages_policies());
+        let now = self.state.now;
+        let is_reached = self.state.level.stages_policies();
         let staging = Arc::make_mut(&mut self.state.staging);
         match command {
             StagingCommand::StageOverrides { .. }

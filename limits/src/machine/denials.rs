@@ -30,7 +30,8 @@ impl StateMachine {
     /// given back.
     pub fn fit_without_reservations(&self, now: ClusterTime, charges: &[Charge]) -> Vec<bool> {
         let context = self.state.decision_context(now.max(self.state.now));
-        let (reserved, all) = (&self.state.reservations.charges, context.states(charges));
+        let reserved = &self.state.reservations.charges;
+        let all = context.states(charges);
         let mut states = all.iter();
         let mut fit = Vec::new();
         let mut sums = BTreeMap::<_, u64>::new();

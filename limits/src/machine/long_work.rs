@@ -20,7 +20,8 @@ pub(super) fn run(long_work: LongWork, is_long: bool, mut step: impl FnMut()) {
 impl StateMachine {
     /// Whether these commands may take long. `ended` adds up the counters of the reservations that their batch ends.
     pub(super) fn takes_long(&self, commands: &[Command], ended: &mut usize) -> bool {
-        let (reservations, mut rebuilds_indexes) = (&self.state.reservations, false);
+        let reservations = &self.state.reservations;
+        let mut rebuilds_indexes = false;
         for command in commands {
             match command {
                 Command::Reservation(

@@ -76,7 +76,9 @@ impl StateMachine {
             (&state.overrides, &state.bindings),
             (state.date, state.level),
         ));
-        let (lock_events, called_waiters, recalled_leases) = (Vec::new(), Vec::new(), Vec::new());
+        let lock_events = Vec::new();
+        let called_waiters = Vec::new();
+        let recalled_leases = Vec::new();
         Self {
             state,
             rules,
@@ -90,7 +92,8 @@ impl StateMachine {
 
     /// Replaces the rules if the policies of the `touched` domains, the overrides, the bindings or the date have changed.
     fn update_rules(&mut self, touched: &BTreeSet<String>) {
-        let (ReplicatedState { table, overrides, bindings, date, level, .. }, rules) = (&self.state, &self.rules);
+        let ReplicatedState { table, overrides, bindings, date, level, .. } = &self.state;
+        let rules = &self.rules;
         let known = (rules.revision(), rules.overrides().revision(), rules.cluster_date(), rules.level());
         let has_other_history = rules.overrides().history().sum() != overrides.history().sum();
         if !touched.is_empty() || has_other_history || known != (table.revision(), overrides.revision(), date, *level) {
@@ -124,7 +127,8 @@ impl StateMachine {
             }),
             Command::Reset { revision, charges } => context.outdated(*revision, charges).unwrap_or(Outcome::Reset),
             Command::ChangePolicies(change) => {
-                let (mut table, bytes_max) = (PolicyTable::clone(&self.state.table), self.state.table_bytes_max());
+                let mut table = PolicyTable::clone(&self.state.table);
+                let bytes_max = self.state.table_bytes_max();
                 Outcome::Policies(table.change(change, bytes_max, &mut BTreeSet::new()))
             }
             Command::ClientName(command) => Outcome::ClientName(self.state.client_names.evaluate(command)),

@@ -13,7 +13,8 @@ use crate::tables::counters::Label;
 
 impl StateMachine {
     pub(super) fn change_policies(&mut self, change: &PolicyChange, touched: &mut BTreeSet<String>) -> PolicyOutcome {
-        let (bytes_max, before) = (self.state.table_bytes_max(), Arc::clone(&self.state.table));
+        let bytes_max = self.state.table_bytes_max();
+        let before = Arc::clone(&self.state.table);
         let time = EditTime::of(self.state.account_clock());
         let table = Arc::make_mut(&mut self.state.table);
         let outcome = table.change(change, bytes_max, touched);
@@ -62,7 +63,8 @@ impl StateMachine {
 
     /// Forgets the retired `Balance` limits whose last account has gone. Visits all policies.
     pub(super) fn drop_empty_books(&mut self) {
-        let (now, weights) = (self.state.now, &self.state.counters.weights);
+        let now = self.state.now;
+        let weights = &self.state.counters.weights;
         let books =
             self.state.table.rows_with_books().flat_map(|(id, row)| row.books.all().map(move |book| (id, book)));
         let empty: Vec<_> = books

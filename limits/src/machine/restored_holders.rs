@@ -31,7 +31,8 @@ pub(super) struct RestoredHolders {
 
 impl RestoredHolders {
     pub fn of(state: &ReplicatedState) -> Self {
-        let (tokens, reservations) = (state.locks.restored(), state.reservations.restored());
+        let tokens = state.locks.restored();
+        let reservations = state.reservations.restored();
         Self { awaits_age: state.awaits_age, tokens, reservations }
     }
 

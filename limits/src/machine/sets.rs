@@ -24,7 +24,8 @@ impl StateMachine {
             return Outcome::Policies(PolicyOutcome::Conflict(PolicyConflict::Incomplete));
         };
         let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
-        let (policies, bytes_max) = (wanted(owner, policies), self.state.table_bytes_max());
+        let policies = wanted(owner, policies);
+        let bytes_max = self.state.table_bytes_max();
         let trial = PolicyTable::clone(&self.state.table).change(&policies, bytes_max, &mut BTreeSet::new());
         if let PolicyOutcome::Conflict(_) = trial {
             return Outcome::Policies(trial);
@@ -56,7 +57,8 @@ mod tests {
     /// Stages a policy whose limit has this name, an override that blocks client `a`, and a binding for a route of this name.
     fn stage(world: &mut World, name: &str) -> Vec<Outcome> {
         let policies = vec![Policy { limits: vec![limit(name, Algorithm::FixedWindow, 10, SECOND)], ..policy("q") }];
-        let (set, mut block) = (SetId(1), quota_override("a", "q", 0));
+        let set = SetId(1);
+        let mut block = quota_override("a", "q", 0);
         name.clone_into(&mut block.limits[0].name);
         let overrides = StagingCommand::StageOverrides { set, piece: 1, put: vec![block], delete: Vec::new() };
         let bindings =

@@ -50,12 +50,14 @@ impl StateMachine {
         let steps = if tick { SWEEP_TICK } else { batch_steps } + created.saturating_mul(SWEEP_CREATED) + fast_steps;
         let ReplicatedState { now, level, date, table, overrides, counters, keyspaces, register, reservations, .. } =
             state;
-        let (today, peaks, open) =
-            (date.estimate(*now).unwrap_or_default(), &register.peaks, &reservations.charges.open);
+        let today = date.estimate(*now).unwrap_or_default();
+        let peaks = &register.peaks;
+        let open = &reservations.charges.open;
         let account_clock = AccountClock { now: *now, level: *level, today, peaks, open };
         // Most counters belong to the same policy as the one before.
         let mut last = None;
-        let (clock, mut old_adjustments) = (KeyClock::new(*now, date), Vec::new());
+        let clock = KeyClock::new(*now, date);
+        let mut old_adjustments = Vec::new();
         counters.sweep(steps, |shard, counter| {
             if counter.kind() == CounterKind::Key {
                 return KeyEntry::from(counter.words()).has_ended(clock)

@@ -92,7 +92,8 @@ proptest! {
             let command = world.command(&request);
             let expected = model.decide(&rules, ClusterTime(world.now), &charges);
             let predicted = world.machine.evaluate(ClusterTime(world.now), &command);
-            let (counters, sum) = (world.machine.state.counters.len(), world.machine.state.counters.sum());
+            let counters = world.machine.state.counters.len();
+            let sum = world.machine.state.counters.sum();
             let outcome = world.decide(&request);
             prop_assert_eq!(&outcome, &predicted);
             let decided = decision(outcome);

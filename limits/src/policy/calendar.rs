@@ -135,7 +135,8 @@ pub fn time_zone_name(name: &str) -> Option<String> {
 impl Calendar {
     /// The period that contains a date.
     pub fn bounds(&self, date: Date) -> Bounds {
-        let (now, zone) = (date.timestamp(), || ZONES.get(&self.time_zone).unwrap_or(TimeZone::UTC));
+        let now = date.timestamp();
+        let zone = || ZONES.get(&self.time_zone).unwrap_or(TimeZone::UTC);
         let local = match self.period {
             Period::Minute => None,
             Period::Hour => hour(&zone(), now),
@@ -247,8 +248,8 @@ mod tests {
 
     #[test]
     fn later_periods_follow_from_one_end_without_the_zone() {
-        let (first, later) =
-            (Date::parse("2027-01-20T12:00:00Z").unwrap(), Date::parse("2028-03-01T05:00:00Z").unwrap());
+        let first = Date::parse("2027-01-20T12:00:00Z").unwrap();
+        let later = Date::parse("2028-03-01T05:00:00Z").unwrap();
         for period in [Period::Minute, Period::Hour, Period::Day, Period::Week, Period::Month, Period::Year] {
             for zone in ["UTC", "Asia/Kathmandu", "Pacific/Kiritimati", "Pacific/Honolulu", "Pacific/Pago_Pago"] {
                 for starts_on in [1, 7, 31] {

@@ -185,7 +185,8 @@ impl Specificity {
 /// Whether an override with the conditions `first` wins against one with `second` and the same priority for all descriptors that fulfil both, if it
 /// wins a tie. `None` if it wins for none.
 pub fn outranks(first: &[KeyMatch], second: &[KeyMatch]) -> Option<bool> {
-    let ([least, greatest], [other_least, other_greatest]) = (Specificity::bounds(first), Specificity::bounds(second));
+    let [least, greatest] = Specificity::bounds(first);
+    let [other_least, other_greatest] = Specificity::bounds(second);
     (greatest >= other_least).then_some(least >= other_greatest)
 }
 

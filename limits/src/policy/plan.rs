@@ -84,7 +84,8 @@ impl CachedCalendar {
     /// Like [`Calendar::bounds`]. Periods do not overlap, so one that contains the date is the right one.
     fn bounds(&self, date: Date) -> Bounds {
         let last = self.last.load(Ordering::Relaxed);
-        let (start, length) = (last >> LENGTH_BITS, last % (1 << LENGTH_BITS));
+        let start = last >> LENGTH_BITS;
+        let length = last % (1 << LENGTH_BITS);
         let last = Bounds { start, end: start + length };
         if last.contains(date) {
             return last;

@@ -133,7 +133,8 @@ impl<'de> Visitor<'de> for PieceVisitor {
 
 impl Piece {
     fn new(policies: Vec<Policy>, changes: Vec<u8>) -> Self {
-        let (mut bytes, mut hasher) = (changes.len() as u64, SipHasher13::new());
+        let mut bytes = changes.len() as u64;
+        let mut hasher = SipHasher13::new();
         hasher.write(&changes);
         for policy in &policies {
             let encoded = codec::encode(policy);

@@ -76,7 +76,8 @@ impl Ledger<'_> {
         let hits = charges.first().filter(|_| decision.admitted).map_or(0, |charge| charge.hits);
         let reservation = reserve.filter(|_| decision.admitted).map(|reserve| (reserve.reservation, reserve.ttl_ns));
         if let Some((id, ttl_ns)) = reservation {
-            let (request, owner) = (key.map(|key| key.id), owner.clone());
+            let request = key.map(|key| key.id);
+            let owner = owner.clone();
             let reservation = Reservation { request, owner, ..self.reservation(reserved, hits, ttl_ns, timeout_ns) };
             self.state.reservations.begin(id, reservation);
         }
@@ -125,7 +126,8 @@ impl Ledger<'_> {
         if !is_needed && (is_read || self.full(key.id, false).is_some()) {
             return;
         }
-        let (table, mut bytes) = (&self.state.table, 0);
+        let table = &self.state.table;
+        let mut bytes = 0;
         let rows = charges.iter().filter_map(|charge| Some((charge, table.row(charge.policy)?)));
         let stated: Vec<_> = rows
             .filter_map(|(charge, row)| {
@@ -206,7 +208,9 @@ fn decide_part<'a>(
     };
     // All up to `fits` are admitted, and none above `most`. No counter is charged more often than there are charges, so
     // the second guess fits unless a counter is missing.
-    let (mut fits, wanted, mut most) = (0, most, most);
+    let mut fits = 0;
+    let wanted = most;
+    let mut most = most;
     let mut guesses = [most, most / i64::try_from(charges.len()).unwrap_or(i64::MAX).max(1)].into_iter();
     let counters: usize = charges.iter().map(|charge| charge.counters.len()).sum();
     let mut rounds = if counters > OFTEN_TRIED_MAX { 2 } else { u32::MAX };

@@ -71,7 +71,8 @@ impl Ledger<'_> {
 
     /// The hits of a counter that are in use and not in a reservation or lease, of which some may be given back.
     fn used_for_certain(&self, charge: &ReservedCharge) -> Option<u64> {
-        let (now, index) = (self.state.now, &self.state.reservations.charges);
+        let now = self.state.now;
+        let index = &self.state.reservations.charges;
         let (mut value, limit) =
             match self.state.decision_context(now).site((charge.counter, charge.policy), &charge.own_limit()) {
                 Some(site) => {

@@ -9,7 +9,8 @@ use crate::tables::reservation_table::{ReservedCharge, legacy};
 
 /// Charges nothing if it is not known which override applies.
 pub fn overdraw(state: &mut ReplicatedState, charge: &ReservedCharge, hits: u64) -> Option<u64> {
-    let (now, limit) = (state.now, charge.limit_in(&state.table, &state.overrides)?);
+    let now = state.now;
+    let limit = charge.limit_in(&state.table, &state.overrides)?;
     let before =
         state.counters.get(charge.counter, charge.policy).map(|value| algorithm::legacy::viewed(&value, now, &limit));
     let used = algorithm::used(before.as_ref(), now, &limit).saturating_add(hits);

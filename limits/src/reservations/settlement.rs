@@ -21,7 +21,8 @@ use crate::tables::views;
 impl Ledger<'_> {
     pub(super) fn replace_amounts(&mut self, reservation: &Reservation, hits: u64, costs: &Costs) -> SettledCosts {
         let untouched = |charged| Settled { charged, refunded: 0, overdrawn: 0 };
-        let (mut of_hits, mut of_units) = (untouched(hits), BTreeMap::new());
+        let mut of_hits = untouched(hits);
+        let mut of_units = BTreeMap::new();
         for charge in reservation.charges.iter().filter(|charge| charge.algorithm != Algorithm::Concurrency) {
             let settled = match charge.cost() {
                 None => &mut of_hits,
@@ -30,7 +31,9 @@ impl Ledger<'_> {
                 }
             };
             let hits = settled.charged;
-            let (mut refunded, mut overdrawn, times) = (0, 0, u64::from(charge.times));
+            let mut refunded = 0;
+            let mut overdrawn = 0;
+            let times = u64::from(charge.times);
             let more = hits.saturating_sub(reservation.covered(charge));
             if more > 0 {
                 overdrawn = self.overdraw(reservation, charge, charge.total(more)).unwrap_or(0).div_ceil(times);
@@ -78,7 +81,8 @@ impl Ledger<'_> {
         if !self.state.level.settles_by_any_override() {
             return legacy::overdraw(self.state, charge, hits);
         }
-        let (now, row) = (self.state.now, self.state.table.row(charge.policy)?);
+        let now = self.state.now;
+        let row = self.state.table.row(charge.policy)?;
         let before = self.state.counters.get(charge.counter, charge.policy);
         let possible = self.possible_limits(reservation, charge, before.as_ref())?;
         let mut limit = views::slowest(&possible.iter().collect())?;
@@ -194,7 +198,8 @@ impl Ledger<'_> {
                     ));
             return if is_lost { None } else { self.give_back_variants(reservation, charge, used) };
         }
-        let (now, charged_at) = (self.state.now, reservation.charged_at);
+        let now = self.state.now;
+        let charged_at = reservation.charged_at;
         let limit = charge.limit_in(&self.state.table, &self.state.overrides)?;
         let mut before = self.state.counters.get(charge.counter, charge.policy)?;
         if self.state.level.traces_refunds() {

@@ -267,7 +267,8 @@ fn partial_request_gets_what_is_left() {
     let mut world = world(Algorithm::FixedWindow);
     world.decide(&client("a", 400));
     let partial = |world: &World, hits| Attempt { partial: true, ..world.attempt_of("a", hits) };
-    let (first, second) = (partial(&world, 700), partial(&world, 1));
+    let first = partial(&world, 700);
+    let second = partial(&world, 1);
     assert_eq!(world.attempt(first).hits, 600);
     let denied = world.attempt(second);
     assert_eq!((denied.hits, denied.decision.admitted), (0, false));
@@ -316,7 +317,8 @@ fn changed_policy_never_loses_what_others_have_used() {
         priority: 0,
     };
     let base = || Policy { limits: vec![limit("main", Algorithm::FixedWindow, 100, SECOND)], ..policy("p") };
-    let (short, long) = (over("z", SECOND), over("a", 3600 * SECOND));
+    let short = over("z", SECOND);
+    let long = over("a", 3600 * SECOND);
     let with = |overrides: &[&Override]| Policy { overrides: overrides.iter().copied().cloned().collect(), ..base() };
     // The override moves, or appears after the reservation.
     for (before, hits) in [(with(&[&short, &long]), 900), (with(&[&short]), 0)] {
@@ -383,8 +385,8 @@ fn reservation_of_an_earlier_window_blocks_no_refund_and_no_reset() {
 #[test]
 fn answer_is_kept_as_long_as_its_reservation() {
     let mut world = world(Algorithm::FixedWindow);
-    let (key, reserve) =
-        (Some(RequestKey { id: 5, fingerprint: 1 }), Some(Reserve { ttl_ns: SECOND, ..ten_seconds(1) }));
+    let key = Some(RequestKey { id: 5, fingerprint: 1 });
+    let reserve = Some(Reserve { ttl_ns: SECOND, ..ten_seconds(1) });
     let attempt = Attempt { key, reserve, ..world.attempt_of("a", 100) };
     world.attempt(attempt.clone());
     world.reservation(ReservationCommand::Renew { reservation: ReservationId(1), ttl_ns: 600 * SECOND });
@@ -429,7 +431,9 @@ proptest! {
         let long = vec![limit("main", algorithm, LIMIT, 36_000 * SECOND)];
         world.change(PolicyChange::Put(Owner::Api, vec![Policy { limits: long, ..policy("p") }]));
         // What reservations keep, and everything that was charged otherwise and may be given back.
-        let (mut held, mut free, mut next) = (std::collections::BTreeMap::new(), 0_u64, 100_u128);
+        let mut held = std::collections::BTreeMap::new();
+        let mut free = 0_u64;
+        let mut next = 100_u128;
         for step in steps {
             match step {
                 Step::Reserve(reservation, hits) if !held.contains_key(&reservation) => {

@@ -17,7 +17,8 @@ impl Ledger<'_> {
         applied: &Applied,
         change: impl FnOnce(&mut Variants, &CounterSite<'_>) -> T,
     ) -> Option<T> {
-        let (now, context) = (self.state.now, self.state.decision_context(self.state.now));
+        let now = self.state.now;
+        let context = self.state.decision_context(self.state.now);
         let site = context.site(counter, limit)?;
         let mut variants = site.load(applied, now);
         let result = change(&mut variants, &site);
@@ -40,7 +41,8 @@ impl Ledger<'_> {
         if charge.algorithm != Algorithm::FixedWindow {
             return None;
         }
-        let (now, own) = (self.state.now, applied(charge));
+        let now = self.state.now;
+        let own = applied(charge);
         let site = self.state.decision_context(now).site((charge.counter, charge.policy), &charge.own_limit())?;
         let start = algorithm::counts_since(site.load(&own, now).value(&own.limit)?, now, &own.limit);
         Some(now.0.saturating_sub(start.0))
@@ -53,7 +55,8 @@ impl Ledger<'_> {
         charge: &ReservedCharge,
         hits: u64,
     ) -> Option<u64> {
-        let (now, own) = (self.state.now, applied(charge));
+        let now = self.state.now;
+        let own = applied(charge);
         self.change_variants((charge.counter, charge.policy), &charge.own_limit(), &own, |variants, site| {
             let mut plain = Applied::new(site.plain, own.is_overridden);
             if charge.algorithm != Algorithm::TokenBucket {
@@ -77,7 +80,8 @@ impl Ledger<'_> {
         charge: &ReservedCharge,
         used: u64,
     ) -> Option<u64> {
-        let (charged_at, row) = (reservation.charged_at, self.state.table.row(charge.policy)?);
+        let charged_at = reservation.charged_at;
+        let row = self.state.table.row(charge.policy)?;
         if charge.revision < row.traceable_since {
             return None;
         }

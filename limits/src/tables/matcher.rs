@@ -113,7 +113,8 @@ impl Rules {
         (overrides, bindings): (&OverrideTable, &BindingTable),
         (date, level): (ClusterDate, Level),
     ) -> Self {
-        let (settings, all) = (settings.clone(), table.domains().cloned().collect());
+        let settings = settings.clone();
+        let all = table.domains().cloned().collect();
         let empty = Self {
             settings,
             table: Arc::default(),
@@ -147,7 +148,8 @@ impl Rules {
         } else {
             domains.values().any(|it| !it.address_keys.is_empty())
         };
-        let (overrides, bindings) = (overrides.clone(), bindings.clone());
+        let overrides = overrides.clone();
+        let bindings = bindings.clone();
         Self { settings: self.settings.clone(), table, domains, has_address_keys, overrides, bindings, date, level }
     }
 
@@ -470,12 +472,14 @@ impl IndexedPolicy {
 
     /// The charge of a descriptor; `None` when the policy does not match it.
     fn charge(&self, descriptor: &Descriptor, hits: i64, rules: &Rules) -> Option<Charge> {
-        let (entries, policy) = (&descriptor.entries, &self.policy);
+        let entries = &descriptor.entries;
+        let policy = &self.policy;
         if !all_hold(&policy.matches, entries, rules.level) {
             return None;
         }
         let values = self.values(entries, rules)?;
-        let ((mut resolved, is_exempt), mut counters) = (self.resolve(entries, rules), SmallVec::new());
+        let (mut resolved, is_exempt) = self.resolve(entries, rules);
+        let mut counters = SmallVec::new();
         for identity in if is_exempt { &[] } else { self.identities.as_slice() } {
             counters.push(identity.with(&values));
         }
@@ -523,7 +527,8 @@ impl IndexedPolicy {
                 best = Some((rank, own, over.is_exempt()));
             }
         });
-        let (inline_rank, (_, inline, is_exempt)) = (best.map(|(rank, ..)| rank), best.unwrap_or_default());
+        let inline_rank = best.map(|(rank, ..)| rank);
+        let (_, inline, is_exempt) = best.unwrap_or_default();
         let mut resolved = Resolved { overridden: inline, ..Resolved::default() };
         let Some(row) = (!rules.overrides.is_empty()).then(|| rules.table.row(self.id)).flatten() else {
             return (resolved, is_exempt);

@@ -67,7 +67,8 @@ impl PolicyRow {
         hasher.write_u64(revision);
         let encoded = codec::encode(&(owner, &policy));
         hasher.write(&encoded);
-        let (bytes, digest) = (encoded.len() as u64, hasher.finish128().as_u128());
+        let bytes = encoded.len() as u64;
+        let digest = hasher.finish128().as_u128();
         let plans = Plan::all_of(&policy);
         let all: Vec<&Limit> = plans.iter().flat_map(Plan::counted).collect();
         let mut lives_ns = [0; 6];
@@ -78,7 +79,9 @@ impl PolicyRow {
         let counting = counting(&policy, &all);
         let buckets = all.iter().filter(|limit| limit.algorithm == Algorithm::TokenBucket);
         let smallest_burst = buckets.map(|limit| limit.burst).min().unwrap_or(0);
-        let (domain_revision, traceable_since, views) = (revision, revision, Vec::new());
+        let domain_revision = revision;
+        let traceable_since = revision;
+        let views = Vec::new();
         let mut row = Self {
             owner,
             revision,
@@ -112,7 +115,8 @@ impl PolicyRow {
         };
         let has_same_overrides = conditions(before) == conditions(&self);
         let stays = |limit: &Limit| {
-            let (name, algorithm) = (&limit.name, limit.algorithm);
+            let name = &limit.name;
+            let algorithm = limit.algorithm;
             views::stays_traceable(
                 &before.variants(name, algorithm),
                 &self.variants(name, algorithm),

@@ -131,7 +131,9 @@ impl DomainIds {
     /// Drops up to `most` ids that have expired, or for which there is no room. Returns their number, and the second of the last.
     fn trim(&mut self, room: Room, most: usize, now: ClusterTime) -> (usize, Option<u32>) {
         self.graces.retain(|(grace, second)| age_seconds(*second, now) < KEPT_SECONDS + u64::from(*grace));
-        let (kept_seconds, mut dropped, mut last) = (self.kept_seconds(), 0, None);
+        let kept_seconds = self.kept_seconds();
+        let mut dropped = 0;
+        let mut last = None;
         while let Some(oldest) = self.queue.oldest().filter(|_| dropped < most) {
             let age = age_seconds(oldest.second, now);
             if age < kept_seconds {
@@ -197,7 +199,8 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
         }
         let taken = (self.times.has_waiting() && self.times.is_taken(key.id)).then_some(Remembered::OtherReport);
         let Some(ids) = self.of_domain(domain_of(key.id)) else { return taken };
-        let (wanted, mut found) = (ReportId::of(key, now), None);
+        let wanted = ReportId::of(key, now);
+        let mut found = None;
         for earlier in ids.queue.with_id(wanted.id) {
             let age = age_seconds(earlier.second, now);
             if earlier.fingerprint == wanted.fingerprint && (has_time || age < ids.kept_seconds()) {
@@ -210,7 +213,8 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
 
     /// The outcome of a new report whose time could let it count twice.
     pub fn refusal(&self, key: RequestKey, Timing { time, today, .. }: Timing) -> Option<ReservationOutcome> {
-        let (time, domain) = (time?, domain_of(key.id));
+        let time = time?;
+        let domain = domain_of(key.id);
         if let Some(horizon) = self.times.horizon(domain).filter(|horizon| time <= *horizon) {
             return Some(ReservationOutcome::TooOld { horizon: Date::from_seconds(horizon.seconds()) });
         }
@@ -219,7 +223,8 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
     }
 
     pub fn insert(&mut self, key: RequestKey, timing: Timing, now: ClusterTime, free_counters: u64) {
-        let (domain, report) = (domain_of(key.id), ReportId::of(key, now));
+        let domain = domain_of(key.id);
+        let report = ReportId::of(key, now);
         match timing.time {
             Some(time) if is_ahead(time, timing.today) => self.times.wait(key, time, timing.grace_seconds),
             Some(time) => self.times.note(domain, report.second, time),
@@ -280,9 +285,11 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
     /// Changes the ids of a domain, and the indexes with them.
     fn change<T>(&mut self, domain: u64, change: impl FnOnce(&mut DomainIds) -> T) -> T {
         let ids = self.domains.entry(domain).or_default();
-        let (count_before, oldest_before) = (ids.count(), ids.oldest());
+        let count_before = ids.count();
+        let oldest_before = ids.oldest();
         let result = change(ids);
-        let (count, oldest) = (ids.count(), ids.oldest());
+        let count = ids.count();
+        let oldest = ids.oldest();
         if count != count_before {
             self.count = self.count - count_before + count;
             self.by_count.remove(&(count_before, domain));
@@ -340,7 +347,8 @@ mod tests {
 
     #[test]
     fn at_the_clusters_cap_the_largest_domain_loses_its_oldest_young_ids() {
-        let (mut ids, at) = (ReportIds::<10>::default(), |second: u64| ClusterTime(second * SECOND_NS));
+        let mut ids = ReportIds::<10>::default();
+        let at = |second: u64| ClusterTime(second * SECOND_NS);
         (0..3).for_each(|number| ids.insert(key(1, number), Timing::default(), at(1), 0));
         for number in 0..20 {
             ids.insert(key(2, number), Timing::default(), at(2 + number), 0);

@@ -203,7 +203,10 @@ impl SlotQueues {
             let Some(queue) = self.queues.get(&counter) else { continue };
             visited += queue.waiters.len();
             let (in_use, next_free) = usage(counter);
-            let (mut wanted, mut is_any_silent, before, mut last) = (in_use, false, called.len(), None);
+            let mut wanted = in_use;
+            let mut is_any_silent = false;
+            let before = called.len();
+            let mut last = None;
             for waiter in queue.waiters.iter().filter(|waiter| waiter.is_asking) {
                 if !is_heard(waiter.node) {
                     is_any_silent = true;
@@ -333,7 +336,8 @@ mod tests {
     }
 
     fn join(queues: &mut SlotQueues, place: u128, node: u64, now: u64) -> bool {
-        let (reservation, until) = (ReservationId(place), ClusterTime(now + 10));
+        let reservation = ReservationId(place);
+        let until = ClusterTime(now + 10);
         let waiter = SlotWaiter { place, reservation, slots: 1, limit: 1, node, until, is_asking: true };
         queues.join(COUNTER, waiter, ClusterTime(now), Level(EXACT_COMBINATIONS))
     }

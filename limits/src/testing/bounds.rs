@@ -140,8 +140,8 @@ fn what_uses_no_quota_gets_only_half_of_the_memory_and_a_domain_only_its_share()
     let mut world = wide_world(Algorithm::FixedWindow);
     let send = |world: &mut World, id: u128, reservation: u128, request: &Request| {
         let reserve = (reservation > 0).then(|| ten_seconds(reservation));
-        let (before, attempt) =
-            (world.machine.reservations(), Attempt { key: key(id), reserve, ..world.attempt_for(request) });
+        let before = world.machine.reservations();
+        let attempt = Attempt { key: key(id), reserve, ..world.attempt_for(request) };
         let is_full = matches!(
             world.reservation(ReservationCommand::Attempt(Box::new(attempt))),
             ReservationOutcome::Full { .. }
@@ -199,7 +199,8 @@ fn places_that_are_only_kept_give_way_in_a_full_queue_for_slots() {
 }
 
 fn acquire(lock: &str, owner: &str, ttl_ns: u64, for_ns: u64) -> Command {
-    let (lock, wait) = (LockName { domain: "default".into(), name: lock.into() }, Some(Wait { ask: 0, for_ns }));
+    let lock = LockName { domain: "default".into(), name: lock.into() };
+    let wait = Some(Wait { ask: 0, for_ns });
     Command::Lock(LockCommand::Acquire(Acquire {
         lock,
         owner: Arc::from(owner),

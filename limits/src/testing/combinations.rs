@@ -251,7 +251,8 @@ fn repeated_partial_request_gets_the_first_answer_whatever_has_changed() {
             key: Some(RequestKey { id: 1, fingerprint: 1 }),
             ..world.attempt_of("a", 50)
         };
-        let (revision, first) = (world.machine.revision(), attempt(&world));
+        let revision = world.machine.revision();
+        let first = attempt(&world);
         let first = world.attempt(first);
         world.put(after.clone());
         let again = ReservationCommand::Attempt(Box::new(attempt(&world)));

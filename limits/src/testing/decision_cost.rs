@@ -36,7 +36,8 @@ fn cost(world: &mut World, command: Command, reservations: impl FnOnce(&Outcome)
     step_count::take();
     let outcome = world.send(vec![command]).remove(0);
     assert!(reservations(&outcome), "{outcome:?}");
-    let (steps, counters) = (step_count::take(), (POLICIES * CHARGES) as u64);
+    let steps = step_count::take();
+    let counters = (POLICIES * CHARGES) as u64;
     assert!(steps <= counters * STEPS_EACH, "{steps} steps for {counters} counters");
 }
 

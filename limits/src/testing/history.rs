@@ -105,7 +105,8 @@ impl History {
 
     fn commands(&mut self, commands: Vec<Command>) -> Batch {
         self.world.sequence += 1;
-        let (session, sequence) = (self.session, self.world.sequence);
+        let session = self.session;
+        let sequence = self.world.sequence;
         let part = Part::Commands { session, sequence, commands: Arc::new(commands) };
         self.parts.push(part.clone());
         self.world.batch(vec![part])
@@ -128,7 +129,8 @@ impl History {
             }
             Event::Change(change) => self.commands(vec![Command::ChangePolicies(change.clone())]),
             Event::ClientName(name, creates) => {
-                let (name, id) = (format!("name-{name}"), ClientNameId(self.world.now.into()));
+                let name = format!("name-{name}");
+                let id = ClientNameId(self.world.now.into());
                 let change =
                     if *creates { ClientNameCommand::Create { name, id } } else { ClientNameCommand::Delete { name } };
                 self.commands(vec![Command::ClientName(change), Command::ClientName(ClientNameCommand::Find { id })])

@@ -166,7 +166,8 @@ pub struct Reader {
 impl Reader {
     /// Takes the same memory for any file.
     pub fn without_state() -> Self {
-        let (section, hasher) = (Section::Start, Context::new(&SHA256));
+        let section = Section::Start;
+        let hasher = Context::new(&SHA256);
         Self { section, ahead: Vec::new(), bytes: 0, hasher, header: None, state: None }
     }
 
@@ -277,7 +278,9 @@ mod tests {
 
     fn header() -> Header {
         let at = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-        let (cluster, node, version) = ("c1".to_owned(), "a".to_owned(), "9.9.9".to_owned());
+        let cluster = "c1".to_owned();
+        let node = "a".to_owned();
+        let version = "9.9.9".to_owned();
         Header {
             cluster,
             node,

@@ -64,7 +64,8 @@ impl<P: Platform> Pacer<P> {
         loop {
             let changed = self.changed.notified();
             let wait = {
-                let (mut flight, now) = (self.flight.lock(), P::now());
+                let mut flight = self.flight.lock();
+                let now = P::now();
                 let wait = flight.wait(self.pace, now);
                 flight.awaited = wait.filter(|wait| !wait.is_zero()).map(|wait| now + wait);
                 wait
@@ -142,7 +143,8 @@ mod tests {
     fn batches_in_flight_are_bounded_and_large_ones_more_so() {
         in_virtual_time(async {
             for (bytes, batches) in [(30, BATCHES_MAX), (LARGE_BYTES, PACE.large_max)] {
-                let (pacer, mut in_flight) = (Pacer::new(PACE), Vec::new());
+                let pacer = Pacer::new(PACE);
+                let mut in_flight = Vec::new();
                 while in_flight.len() <= BATCHES_MAX && wait(&pacer).await.is_some() {
                     in_flight.push(pacer.send(bytes));
                 }
@@ -157,7 +159,8 @@ mod tests {
     fn end_of_the_last_batch_ends_every_wait() {
         in_virtual_time(async {
             let pacer = Pacer::new(PACE);
-            let (in_flight, began) = (pacer.send(2048), Virtual::now());
+            let in_flight = pacer.send(2048);
+            let began = Virtual::now();
             Virtual::spawn(async move {
                 Virtual::sleep(Duration::from_micros(300)).await;
                 drop(in_flight);

@@ -65,10 +65,12 @@ impl Span {
     /// A span on another node. Steps of it can be added here.
     pub fn from_remote(remote: &RemoteSpan) -> Option<Self> {
         TRACER.get()?;
-        let (mut trace, mut span) = ([0; 16], [0; 8]);
+        let mut trace = [0; 16];
+        let mut span = [0; 8];
         trace.copy_from_slice(&remote[..16]);
         span.copy_from_slice(&remote[16..]);
-        let (trace, span) = (TraceId::from_bytes(trace), SpanId::from_bytes(span));
+        let trace = TraceId::from_bytes(trace);
+        let span = SpanId::from_bytes(span);
         let context = SpanContext::new(trace, span, TraceFlags::SAMPLED, true, TraceState::NONE);
         Some(Self(Context::new().with_remote_span_context(context)))
     }

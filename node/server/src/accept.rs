@@ -63,7 +63,8 @@ impl Server {
         let (phase, mut phases) = watch::channel(DrainPhase::Serving);
         let accepting = tokio::spawn(async move {
             let mut connections = JoinSet::new();
-            let (port, mut closable) = (listener.name(), Closable::default());
+            let port = listener.name();
+            let mut closable = Closable::default();
             loop {
                 let accepted = tokio::select! {
                     biased;

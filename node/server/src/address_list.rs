@@ -36,7 +36,8 @@ pub fn entry<'a>(lines: impl DoubleEndedIterator<Item = &'a [u8]>, from_right: u
 fn from_the_right(text: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
     let mut rest = Some(text);
     std::iter::from_fn(move || {
-        let (text, mut is_quoted) = (rest.take()?, false);
+        let text = rest.take()?;
+        let mut is_quoted = false;
         for at in (0..text.len()).rev() {
             match text[at] {
                 b'"' if !is_quoted || !text[..at].ends_with(b"\\") => is_quoted = !is_quoted,

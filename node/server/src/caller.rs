@@ -85,7 +85,8 @@ impl Caller {
         request: &Request,
         deadline: Duration,
     ) -> Result<Verdict, Unavailable> {
-        let (limiter, left) = (self.node.limiter(), deadline.saturating_sub(since.elapsed()));
+        let limiter = self.node.limiter();
+        let left = deadline.saturating_sub(since.elapsed());
         let decision = in_span(Span::step("admission"), limiter.decide_for_gateway(request, left)).await;
         self.note(since, request, &decision);
         decision
@@ -105,7 +106,8 @@ impl Caller {
         deadline: Duration,
         mut done: impl FnMut(usize, &Result<Verdict, Unavailable>) + Send,
     ) {
-        let (since, mut counts) = (Instant::now(), self.metrics.batch());
+        let since = Instant::now();
+        let mut counts = self.metrics.batch();
         let decided = |at: usize, decision: &Result<Verdict, Unavailable>| {
             counts.count(decision);
             if let Ok(verdict) = decision {
@@ -150,7 +152,8 @@ impl Caller {
 
     /// Counts a report that no limit has taken, and returns why. The log names its domain, because a gateway shows no answer.
     pub fn check_report(&self, request: &Request, verdict: &Verdict) -> Option<UnrecordedReason> {
-        let (reason, missing) = (unrecorded(request, verdict), missing_keys(request, verdict));
+        let reason = unrecorded(request, verdict);
+        let missing = missing_keys(request, verdict);
         if !missing.is_empty() {
             // Even if another policy has taken it.
             self.metrics.count_unrecorded(UnrecordedReason::ExemptWithoutKeys);
@@ -198,7 +201,8 @@ pub(super) fn missing_keys<'a>(request: &Request, verdict: &'a Verdict) -> Vec<&
 /// Why no limit has taken a report. `None` also for one whose amounts are all 0. One without any hits or costs is a
 /// mistake: a check has one hit by default, but a report has none.
 fn unrecorded(request: &Request, verdict: &Verdict) -> Option<UnrecordedReason> {
-    let (mut is_matched, mut is_excused) = (false, false);
+    let mut is_matched = false;
+    let mut is_excused = false;
     for (policy, descriptor, overridden) in verdict.policies() {
         is_matched = true;
         let descriptor = request.descriptors.get(descriptor)?;

@@ -187,7 +187,9 @@ impl Routes {
         let responses = Arc::new(ResponseBudget::new(bounds.responses_bytes_max));
         Server::start(listener, places, bounds.unread, bounds.when_full, REFUSAL, move |accepted, phases| {
             let Self { router, shortcut, rate_limits, processor, failed_handshakes } = self.clone();
-            let (builder, bodies, responses) = (Arc::clone(&builder), Arc::clone(&bodies), Arc::clone(&responses));
+            let builder = Arc::clone(&builder);
+            let bodies = Arc::clone(&bodies);
+            let responses = Arc::clone(&responses);
             let observed = move |origin, stream| ObservedService {
                 router: TowerToHyperService::new(router),
                 shortcut,

@@ -118,9 +118,11 @@ pub(super) struct ResponseBody {
 impl ResponseBody {
     /// Wraps the body of a response, whose memory is `held`.
     pub fn wrap(response: Response<Body>, unread: &Arc<Unread>, held: OwnedSemaphorePermit) -> Response<Body> {
-        let (unread, held) = (Arc::clone(unread), Arc::new(held));
+        let unread = Arc::clone(unread);
+        let held = Arc::new(held);
         let untouched = Some(Waiting::new(&unread, &held));
-        let (rest, is_streamed) = (Bytes::new(), response.body().size_hint().exact().is_none());
+        let rest = Bytes::new();
+        let is_streamed = response.body().size_hint().exact().is_none();
         response.map(|body| Body::new(Self { body, rest, unread, held, is_streamed, frame_memory: None, untouched }))
     }
 
@@ -162,7 +164,8 @@ impl HttpBody for ResponseBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        let (hint, rest) = (self.body.size_hint(), self.rest.len() as u64);
+        let hint = self.body.size_hint();
+        let rest = self.rest.len() as u64;
         let mut all = SizeHint::new();
         all.set_lower(hint.lower() + rest);
         if let Some(upper) = hint.upper() {

@@ -121,7 +121,8 @@ fn clients(folder: &Path) -> io::Result<BTreeSet<String>> {
 
 /// The authority in the folder, or a new one.
 fn authority(folder: &Path, name: &str) -> io::Result<Authority> {
-    let (certificate, key) = (folder.join("ca.crt"), folder.join("ca.key"));
+    let certificate = folder.join("ca.crt");
+    let key = folder.join("ca.key");
     if key.exists() {
         let pair = Pair { certificate: read_credentials(&certificate)?, key: read_credentials(&key)? };
         return Authority::read(&pair).map_err(io::Error::other);

@@ -103,7 +103,8 @@ pub(super) fn describe(answer: &ExplainAnswer) -> String {
     text.extend(answer.binding.iter().map(|it| binding::describe(it, &answer.domain)));
     if !answer.policies.is_empty() {
         let limits = || answer.policies.iter().flat_map(|policy| &policy.limits);
-        let (has_used, has_unit) = (limits().any(|it| it.used.is_some()), limits().any(|it| it.unit.is_some()));
+        let has_used = limits().any(|it| it.used.is_some());
+        let has_unit = limits().any(|it| it.unit.is_some());
         let is_shown = [true, true, true, has_used, true, true, has_unit, true];
         let shown = |row: [String; 8]| row.into_iter().zip(is_shown).filter(|cell| cell.1).map(|cell| cell.0).collect();
         let mut rows: Vec<Vec<_>> =

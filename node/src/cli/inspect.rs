@@ -209,11 +209,15 @@ fn details(part: &Part, stamp: ClusterTime) -> Vec<String> {
         Part::Commands { commands, .. } => {
             let described = commands.iter().filter_map(|command| match command {
                 Command::ChangeOverrides(change) => {
-                    let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
+                    let owner = change.owner.name();
+                    let put = change.put.len();
+                    let deleted = change.delete.len();
                     Some(format!("overrides of {owner} ({put} written, {deleted} deleted)"))
                 }
                 Command::ChangeBindings(change) => {
-                    let (owner, put, deleted) = (change.owner.name(), change.put.len(), change.delete.len());
+                    let owner = change.owner.name();
+                    let put = change.put.len();
+                    let deleted = change.delete.len();
                     Some(format!("bindings of {owner} ({put} written, {deleted} deleted)"))
                 }
                 Command::Account(AccountCommand::Adjust(adjust) | AccountCommand::AdjustWithNote(adjust, _)) => {

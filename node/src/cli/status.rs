@@ -149,7 +149,8 @@ fn clocks(cluster: &ClusterAnswer) -> String {
     }
     for member in &cluster.members {
         if let Some(skew) = member.clock_skew_seconds.filter(|skew| skew.unsigned_abs() >= SKEW_SECONDS_MIN) {
-            let (name, seconds) = (escaped(&member.name), skew.unsigned_abs());
+            let name = escaped(&member.name);
+            let seconds = skew.unsigned_abs();
             let side = if skew > 0 { "ahead of" } else { "behind" };
             let _ = writeln!(text, "clock: {name} is {seconds} s {side} the cluster's date; synchronize its clock");
         }

@@ -41,7 +41,8 @@ pub(super) async fn run(args: &TopArgs) -> Result<(), Failure> {
             let cluster = server.get("/v1/cluster").await?;
             let usage = server.get("/v1/usage").await?;
             let not_ready = why_not_ready(&server).await.ok().flatten();
-            let (cluster, usage): (ClusterAnswer, UsageAnswer) = (read(&server, cluster)?, read(&server, usage)?);
+            let cluster: ClusterAnswer = read(&server, cluster)?;
+            let usage: UsageAnswer = read(&server, usage)?;
             Ok::<_, Failure>((describe(&cluster, not_ready.as_deref()), usage))
         };
         let (text, now) = match server.with_progress(answers).await {
@@ -159,7 +160,8 @@ mod tests {
             near_limit: 9,
             blocked_seconds: None,
         };
-        let (policy, domain) = ("shop/p".to_owned(), "default".to_owned());
+        let policy = "shop/p".to_owned();
+        let domain = "default".to_owned();
         let policy = PolicyUsage { policy, hits, denied: 2, error: 1, clients: vec![client], domain, shadow: false };
         UsageAnswer {
             seconds: 600,

@@ -153,7 +153,8 @@ pub fn loopback() -> IpAddr {
 }
 
 fn loopback_of(can_bind: impl Fn(IpAddr) -> bool) -> IpAddr {
-    let (ipv4, ipv6) = (Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into());
+    let ipv4 = Ipv4Addr::LOCALHOST.into();
+    let ipv6 = Ipv6Addr::LOCALHOST.into();
     if !can_bind(ipv4) && can_bind(ipv6) { ipv6 } else { ipv4 }
 }
 

@@ -313,7 +313,8 @@ fn admin_port_that_others_reach_needs_credentials_or_permission() {
 
 #[test]
 fn admin_port_of_a_host_without_ipv4_listens_on_its_ipv6_loopback() {
-    let (ipv4, ipv6) = (IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST));
+    let ipv4 = IpAddr::from(Ipv4Addr::LOCALHOST);
+    let ipv6 = IpAddr::from(Ipv6Addr::LOCALHOST);
     for (existing, expected) in [(&[ipv4, ipv6][..], ipv4), (&[ipv4], ipv4), (&[ipv6], ipv6), (&[], ipv4)] {
         assert_eq!(loopback_of(|address| existing.contains(&address)), expected, "{existing:?}");
     }

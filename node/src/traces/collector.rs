@@ -67,7 +67,8 @@ fn authorities(export: &Export) -> Result<RootCertStore, String> {
 #[async_trait]
 impl HttpClient for Collector {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let (client, endpoint) = (self.client.clone(), request.uri().clone());
+        let client = self.client.clone();
+        let endpoint = request.uri().clone();
         let answer = self.runtime.spawn(async move { client.send_bytes(request).await }).await?;
         let refusal = match &answer {
             Ok(response) if response.status().is_success() => return answer,

@@ -36,7 +36,8 @@ impl ChunkDeleter {
         // This keeps the order. Files are deleted faster than they are written, so it hardly ever takes time.
         self.wait()?;
         if self.in_background {
-            let (folder, chunks) = (self.folder.clone(), chunks.to_vec());
+            let folder = self.folder.clone();
+            let chunks = chunks.to_vec();
             self.running = Builder::new().name("log-deleter".to_owned()).spawn(move || delete(&folder, &chunks)).ok();
         }
         if self.running.is_some() { Ok(()) } else { delete(&self.folder, chunks) }

@@ -76,7 +76,8 @@ impl ChunkWriter {
 impl OpenChunk {
     /// The file ends where the piece begins, or does not exist yet.
     fn open(folder: &Path, piece: &Piece) -> io::Result<Self> {
-        let (path, used) = (chunk_path(folder, piece.chunk), piece.offset - piece.chunk);
+        let path = chunk_path(folder, piece.chunk);
+        let used = piece.offset - piece.chunk;
         let file = if used == 0 { DataFile::open_or_create(&path) } else { DataFile::open(&path) }?;
         Ok(Self { file, start: piece.chunk, used, length: used })
     }

@@ -155,12 +155,14 @@ fn copy(error: &io::Error) -> io::Error {
 impl Shared {
     /// The writer's thread. Closing the log flushes it once more, so that the mark covers all of it.
     fn run(&self, mut mark: MarkWriter, mut deleter: ChunkDeleter) {
-        let (mut files, mut is_last) = (ChunkWriter::new(&self.folder), false);
+        let mut files = ChunkWriter::new(&self.folder);
+        let mut is_last = false;
         while !is_last {
             let mut inner = self.inner.lock();
             self.requested.wait_while(&mut inner, |inner| !inner.queue.has_flush_requests() && !inner.is_closed);
             is_last = inner.is_closed;
-            let (group, earlier) = (inner.queue.take_group(), inner.check());
+            let group = inner.queue.take_group();
+            let earlier = inner.check();
             drop(inner);
             let result = earlier.and_then(|()| self.save(&group, &mut files));
             if result.is_ok() {

@@ -152,7 +152,8 @@ impl SnapshotFile {
         }
         let version = fields.get_u32_le();
         if version != VERSION {
-            let (found, known) = (version.into(), VERSION.into());
+            let found = version.into();
+            let known = VERSION.into();
             return Err(OpenError::Version { path: self.path.clone(), found, known });
         }
         if fields.get_u64_le() != length {

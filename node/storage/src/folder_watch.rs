@@ -84,7 +84,8 @@ mod tests {
     #[test]
     fn each_part_is_lost_while_it_is_away() {
         let parent = tempfile::tempdir().unwrap();
-        let (folder, away) = (parent.path().join("data"), parent.path().join("away"));
+        let folder = parent.path().join("data");
+        let away = parent.path().join("away");
         let (disk, _lock) = Disk::open(&folder).unwrap();
         assert_eq!(disk.volume.loss(), None, "files that have never existed are not lost");
         disk.identity.save(&Identity::first(7, "node-7".to_owned(), None)).unwrap();

@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn files_have_the_names_of_earlier_releases_and_others_are_ignored() {
-        let (folder, starts) = (tempfile::tempdir().unwrap(), [0, 999, 1000, 12_345_678_901, u64::MAX]);
+        let folder = tempfile::tempdir().unwrap();
+        let starts = [0, 999, 1000, 12_345_678_901, u64::MAX];
         for name in starts.map(|start| Config::chunk_file_name(ChunkId(start))) {
             for name in [format!("{name}.bak"), format!("._{name}"), name] {
                 fs::write(folder.path().join(name), "").unwrap();

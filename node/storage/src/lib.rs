@@ -150,7 +150,8 @@ pub trait LogStore: Send + Sync + 'static {
     /// # Errors
     /// As [`read`](LogStore::read).
     fn first_kept(&self, last: u64, records_max: u64, bytes_max: u64) -> io::Result<u64> {
-        let (mut first, mut bytes) = (last + 1, 0);
+        let mut first = last + 1;
+        let mut bytes = 0;
         let end = (last + 1).saturating_sub(records_max);
         while first > end {
             let begin = end.max(first.saturating_sub(MEASURED_AT_ONCE));

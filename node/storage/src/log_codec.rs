@@ -183,7 +183,8 @@ impl Field for Record {
     }
 
     fn get(rest: &mut &[u8]) -> Result<Self, Unreadable> {
-        let (id, length) = (Field::get(rest)?, rest.try_get_u32()? as usize);
+        let id = Field::get(rest)?;
+        let length = rest.try_get_u32()? as usize;
         if length > PAYLOAD_BYTES_MAX {
             return Err(Unreadable::Invalid("length"));
         }

@@ -64,7 +64,9 @@ impl LogContent {
 
     /// See [`LogStore::read`](super::LogStore::read).
     pub fn read(&self, folder: &Path, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Record>> {
-        let (mut records, mut bytes, mut open) = (Vec::new(), 0, None);
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        let mut open = None;
         for found in self.index.find(range) {
             let record = match found {
                 Found::Cached(record) => record.clone(),

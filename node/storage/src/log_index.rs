@@ -102,7 +102,8 @@ mod tests {
     #[test]
     fn cache_is_bounded_but_keeps_what_is_not_written() {
         for (payload_bytes, entries, kept) in [(1, 9000, CACHE_ENTRIES_MAX), (4 << 20, 10, 4)] {
-            let (mut index, payload) = (LogIndex::default(), bytes::Bytes::from(vec![7; payload_bytes]));
+            let mut index = LogIndex::default();
+            let payload = bytes::Bytes::from(vec![7; payload_bytes]);
             for at in 0..entries {
                 let record = Record { id: LogId { term: 1, index: at }, payload: payload.clone() };
                 index.push(record, Place { offset: at, length: 1 });

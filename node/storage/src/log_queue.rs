@@ -44,7 +44,8 @@ impl LogQueue {
         let record = match change {
             Change::Append(records) => {
                 if let Some(record) = records.iter().find(|record| record.payload.len() > PAYLOAD_BYTES_MAX) {
-                    let (id, length) = (record.id, record.payload.len());
+                    let id = record.id;
+                    let length = record.payload.len();
                     return Err(refusal(format!(
                         "log record {id} has {length} bytes; at most {PAYLOAD_BYTES_MAX} can be stored"
                     )));

@@ -88,7 +88,8 @@ pub(super) fn read_log(folder: &Path) -> Result<ReadLog, OpenError> {
 
 /// Checks that the log begins right after what was purged. Otherwise its first files are missing.
 fn check_start(content: &LogContent, folder: &Path) -> Result<(), OpenError> {
-    let (LogState { purged, last, .. }, first) = (content.replay.state(), content.index.first());
+    let LogState { purged, last, .. } = content.replay.state();
+    let first = content.index.first();
     if first.map_or(last == purged, |first| first == next_index(purged)) {
         return Ok(());
     }

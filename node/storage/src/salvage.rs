@@ -87,7 +87,8 @@ impl Scan {
         if chunk.start != self.end && !self.log.is_end_lost {
             self.note_damage(format!("a part of the log before {} is missing", chunk.path.display()));
         }
-        let (mut at, used) = (0, without_padding(bytes));
+        let mut at = 0;
+        let used = without_padding(bytes);
         while at < used {
             match LogRecord::decode(&bytes[at..]) {
                 Ok((record, length)) => {
@@ -158,7 +159,8 @@ fn next_record(bytes: &[u8], damaged: usize, error: &Unreadable) -> Option<usize
 /// The content of a file. Pages that cannot be read have bytes that are neither a record nor padding.
 fn readable_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
-    let (length, mut bytes) = (usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX), Vec::new());
+    let length = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
+    let mut bytes = Vec::new();
     bytes.try_reserve_exact(length)?;
     bytes.resize(length, 0);
     for (page, offset) in bytes.chunks_mut(PAGE_BYTES).zip((0..).step_by(PAGE_BYTES)) {
@@ -179,7 +181,8 @@ impl LogStore for SalvagedLog {
     }
 
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Record>> {
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut bytes = 0;
         for record in self.records[self.position(range.start)..].iter().take_while(|it| it.id.index < range.end) {
             records.push(record.clone());
             bytes += record.payload.len();

@@ -69,7 +69,8 @@ mod tests {
     #[test]
     fn rejection_is_reported_immediately_and_other_errors_once_they_persist() {
         for (code, after) in [(403, 0), (422, 0), (400, 0), (409, 30), (410, 30), (429, 30), (500, 30), (503, 30)] {
-            let (mut errors, start) = (ApiErrors::default(), Instant::now());
+            let mut errors = ApiErrors::default();
+            let start = Instant::now();
             let mut reported = |second| errors.failed(&error(code, "no"), Some(1), at(start, second)).is_some();
             assert_eq!((reported(0), reported(29), reported(30)), (after == 0, after == 0, true), "{code}");
         }
@@ -79,14 +80,16 @@ mod tests {
     fn owner_of_a_kind_that_was_just_installed_is_not_a_rejection() {
         let message = "services \"edge\" is forbidden: cannot set blockOwnerDeletion in this case because cannot find RESTMapping \
                        for APIVersion quorate.dev/v1alpha1 Kind RateLimitCluster: no matches for kind \"RateLimitCluster\"";
-        let (mut errors, start) = (ApiErrors::default(), Instant::now());
+        let mut errors = ApiErrors::default();
+        let start = Instant::now();
         assert_eq!(errors.failed(&error(403, message), Some(1), start), None);
         assert!(errors.failed(&error(403, message), Some(1), at(start, 30)).is_some());
     }
 
     #[test]
     fn rejection_with_a_new_message_is_reported_again_after_a_minute() {
-        let (mut errors, start) = (ApiErrors::default(), Instant::now());
+        let mut errors = ApiErrors::default();
+        let start = Instant::now();
         let mut reported = |second, message| errors.failed(&error(422, message), Some(1), at(start, second)).unwrap();
         let first = reported(0, "port 1");
         assert!(first.contains("applying Service shop/edge: port 1"), "{first}");
@@ -97,7 +100,8 @@ mod tests {
 
     #[test]
     fn rejection_of_another_generation_is_not_reported_for_this_one() {
-        let (mut errors, start) = (ApiErrors::default(), Instant::now());
+        let mut errors = ApiErrors::default();
+        let start = Instant::now();
         errors.failed(&error(422, "no"), Some(1), start);
         assert_eq!((errors.reported(Some(1)).is_some(), errors.reported(Some(2))), (true, None));
         assert_eq!(errors.failed(&error(500, "hm"), Some(2), start), None);

@@ -139,9 +139,11 @@ impl Applier<'_> {
     async fn apply<K: Namespaced + Serialize>(self, object: &K) -> Result<(), Error> {
         let kind = K::kind(&());
         let name = object.meta().name.clone().unwrap_or_default();
-        let (api, mut object) = (self.api::<K>(), object.clone());
+        let api = self.api::<K>();
+        let mut object = object.clone();
         let observed = self.observation.metadata_of(&kind, &name);
-        let (key, intent) = (self.desired.key(), Intent::of(&kind, &name, &object));
+        let key = self.desired.key();
+        let intent = Intent::of(&kind, &name, &object);
         if self.records.with(&key, |record| record.applied.is_current(&intent, observed)) {
             return Ok(());
         }
@@ -206,7 +208,8 @@ impl Applier<'_> {
         cluster: Option<&str>,
         is_deleted_with_cluster: bool,
     ) -> Result<(), Error> {
-        let (namespace, name) = (&self.desired.namespace, self.desired.names.claim(claim));
+        let namespace = &self.desired.namespace;
+        let name = self.desired.names.claim(claim);
         let mut annotations: BTreeMap<_, _> = ARGO_CD_ANNOTATIONS.into();
         annotations.extend(cluster.map(|cluster| (CLUSTER_ID_ANNOTATION, cluster)));
         let mut metadata = json!({ "name": name, "namespace": namespace, "uid": uid, "annotations": annotations });

@@ -83,7 +83,8 @@ async fn apply_certificate(
     desired: &DesiredCluster,
     issuer: &IssuerRef,
 ) -> kube::Result<()> {
-    let (namespace, name) = (&desired.namespace, desired.names.node_certificate());
+    let namespace = &desired.namespace;
+    let name = desired.names.node_certificate();
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"));
     let certificates: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), namespace, &kind);
     let mut certificate = json!({

@@ -55,11 +55,13 @@ pub(super) async fn load(
             desired.names.node_keys()
         )));
     }
-    let (secrets, name) = (own_secrets(context), name_of(&desired.key()));
+    let secrets = own_secrets(context);
+    let name = name_of(&desired.key());
     let what = || format!("reading Secret {}/{name}", context.own_namespace);
     let found = secrets.get_opt(&name).await.map_err(Error::api(what()))?;
     let version = found.as_ref().and_then(|secret| secret.metadata.resource_version.clone());
-    let (stored_serial, mounted_serial) = (found.as_ref().map_or(0, serial_of), mounted.map_or(0, serial_of));
+    let stored_serial = found.as_ref().map_or(0, serial_of);
+    let mounted_serial = mounted.map_or(0, serial_of);
     let inherited = found.as_ref().and_then(|secret| recorded(&secret.metadata));
     let stored = found.and_then(|secret| serde_json::from_slice(&secret.data?.remove(KEYS)?.0).ok());
     // Keys of a deleted cluster of this name are replaced.
@@ -79,7 +81,8 @@ pub(super) async fn load(
 }
 
 fn recover(desired: &DesiredCluster, mounted: &Secret) -> Result<Option<Keys>, Error> {
-    let (namespace, name) = (&desired.namespace, desired.names.node_keys());
+    let namespace = &desired.namespace;
+    let name = desired.names.node_keys();
     let keys = Keys::recover(&desired.uid, &desired.key().node(), |name| file_of(mounted, name));
     let keys = keys.map_err(|error| Error::Keys(format!("Secret {namespace}/{name}: {error}")))?;
     tracing::warn!(
@@ -102,7 +105,8 @@ pub(super) async fn store(
         return Ok(before.serial);
     }
     let serial = before.serial.saturating_add(1);
-    let (secrets, name) = (own_secrets(context), name_of(&desired.key()));
+    let secrets = own_secrets(context);
+    let name = name_of(&desired.key());
     let what = format!("writing Secret {}/{name}", context.own_namespace);
     let json = serde_json::to_vec(keys).map_err(|error| Error::api(&*what)(kube::Error::SerdeError(error)))?;
     let own = ObjectMeta {
@@ -126,7 +130,8 @@ pub(super) async fn store(
 
 /// Deletes the keys of a cluster that no longer exists.
 pub(super) async fn forget(context: &Context, key: &ClusterKey) -> Result<(), Error> {
-    let (secrets, name) = (own_secrets(context), name_of(key));
+    let secrets = own_secrets(context);
+    let name = name_of(key);
     let what = || Error::api(format!("deleting Secret {}/{name}", context.own_namespace));
     let Some(found) = secrets.get_opt(&name).await.map_err(what())? else { return Ok(()) };
     // Read after the Secret, whose version then shows whether a new cluster of this name has stored its keys.

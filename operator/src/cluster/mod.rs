@@ -188,7 +188,8 @@ async fn poll_leaders(records: &Records, limiters: &Limiters, changed: impl Fn(C
     let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // At most one poll of each cluster is in progress.
-    let (mut polls, mut polled) = (FuturesUnordered::new(), HashSet::new());
+    let mut polls = FuturesUnordered::new();
+    let mut polled = HashSet::new();
     loop {
         tokio::select! {
             _ = ticks.tick() => {

@@ -79,13 +79,16 @@ pub(super) async fn observe(
     desired: &DesiredCluster,
     mut known: Machines,
 ) -> Result<Observation, Error> {
-    let (namespace, names) = (&desired.namespace, &desired.names);
+    let namespace = &desired.namespace;
+    let names = &desired.names;
     let selected = ListParams::default().labels(&names.selector_text());
     let sets = context.api::<StatefulSet>(Some(namespace));
     let maps = context.api::<ConfigMap>(Some(namespace));
     let claims = context.api::<PersistentVolumeClaim>(Some(namespace));
     let pods = context.api::<Pod>(Some(namespace));
-    let (set, peers, map) = (names.cluster(), names.peers(), names.bootstrap_record());
+    let set = names.cluster();
+    let peers = names.peers();
+    let map = names.bootstrap_record();
     let (stateful_set, record, claims, pods, others) = tokio::try_join!(
         async { sets.get_opt(&set).await.map_err(Error::api(format!("reading StatefulSet {namespace}/{set}"))) },
         async { maps.get_opt(&map).await.map_err(Error::api(format!("reading ConfigMap {namespace}/{map}"))) },
@@ -171,7 +174,8 @@ pub(super) async fn observe_keys(context: &Context, desired: &DesiredCluster) ->
 }
 
 async fn read_node_secret(context: &Context, desired: &DesiredCluster) -> Result<Option<Secret>, Error> {
-    let (namespace, name) = (&desired.namespace, desired.names.node_keys());
+    let namespace = &desired.namespace;
+    let name = desired.names.node_keys();
     let found = context.api::<Secret>(Some(namespace)).get_opt(&name).await;
     found.map_err(Error::api(format!("reading Secret {namespace}/{name}")))
 }

@@ -107,7 +107,8 @@ impl Reconciler {
         self.context.metrics.set_backups(&key.to_string(), None, false);
         self.context.metrics.set_data_loss(&key.to_string(), None);
         self.context.limiters.forget_keys(key);
-        let (context, key) = (self.context.clone(), key.clone());
+        let context = self.context.clone();
+        let key = key.clone();
         tokio::spawn(async move {
             if let Err(error) = key_store::forget(&context, &key).await {
                 tracing::warn!(cluster = %key, "cannot delete the keys of a deleted cluster: {error}");
@@ -247,9 +248,11 @@ impl Reconciler {
                 record.machines.clone_from(&observation.machines);
             }
             record.leader = state.membership.as_ref().and_then(|membership| {
-                let (target, leader) = (observation.target_of(membership.leader)?, observation.leader()?);
+                let target = observation.target_of(membership.leader)?;
+                let leader = observation.leader()?;
                 let clocks = clocks_in(leader, status::clocks_message(before)).unwrap_or_default();
-                let (known, keys) = (membership.clone(), leader.keys.clone());
+                let known = membership.clone();
+                let keys = leader.keys.clone();
                 Some(PolledLeader { target, known, keys, clocks, feature_level: leader.feature_level })
             });
         });

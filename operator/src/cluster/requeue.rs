@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn cluster_without_changes_is_reconciled_less_often_up_to_a_bound() {
-        let (mut requeue, start) = (Requeue::default(), Instant::now());
+        let mut requeue = Requeue::default();
+        let start = Instant::now();
         requeue.changed(start);
         let delays = [0, 3, 8, 20, 40, 4000].map(|s| requeue.waiting(start + Duration::from_secs(s)).as_secs());
         assert_eq!(delays, [1, 1, 2, 5, 10, 10]);
@@ -118,7 +119,8 @@ mod tests {
 
     #[test]
     fn changed_pod_counts_as_a_change() {
-        let (mut requeue, start) = (Requeue::default(), Instant::now());
+        let mut requeue = Requeue::default();
+        let start = Instant::now();
         let mut after = |version: &str, second| {
             let mut pod = Pod::default();
             pod.metadata.resource_version = Some(version.to_owned());
@@ -131,8 +133,10 @@ mod tests {
 
     #[test]
     fn repeated_step_is_followed_by_a_longer_delay() {
-        let (mut requeue, now) = (Requeue::default(), Instant::now());
-        let (one, other) = (Step::Decommission { id: 1 }, Step::Decommission { id: 2 });
+        let mut requeue = Requeue::default();
+        let now = Instant::now();
+        let one = Step::Decommission { id: 1 };
+        let other = Step::Decommission { id: 2 };
         let delays = [&one, &one, &other, &one].map(|step| requeue.after_step(step, now));
         assert_eq!(delays, [AFTER_STEP, WAITING, AFTER_STEP, AFTER_STEP]);
     }

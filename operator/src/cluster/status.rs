@@ -148,7 +148,8 @@ fn operation(
     in_flight: InFlight,
     now: &Time,
 ) -> Operation {
-    let (kind, pod) = (in_flight.kind(), in_flight.pod().map(|ordinal| desired.names.pod(ordinal)));
+    let kind = in_flight.kind();
+    let pod = in_flight.pod().map(|ordinal| desired.names.pod(ordinal));
     let replicas = match in_flight {
         InFlight::ScaleUp => plan.pods.map(number),
         InFlight::ScaleDown(ordinal) => Some(number(ordinal)),

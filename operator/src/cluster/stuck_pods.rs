@@ -47,7 +47,8 @@ impl StuckPods<'_> {
     }
 
     async fn cause(self, ordinal: usize, state: &ClusterState) -> Option<String> {
-        let (name, claim) = (self.desired.names.pod(ordinal), self.desired.names.claim(ordinal));
+        let name = self.desired.names.pod(ordinal);
+        let claim = self.desired.names.claim(ordinal);
         let Some(pod) = self.observation.pods.iter().find(|pod| pod.name_any() == name) else {
             let set = self.observation.stateful_set.as_ref()?;
             let see = || format!("see `kubectl describe statefulset {}`", set.name_any());
@@ -82,7 +83,9 @@ impl StuckPods<'_> {
     }
 
     async fn warning<K: Namespaced>(self, object: &K) -> Option<WarningEvent> {
-        let (kind, name, uid) = (K::kind(&()), object.name_any(), object.meta().uid.as_deref());
+        let kind = K::kind(&());
+        let name = object.name_any();
+        let uid = object.meta().uid.as_deref();
         latest_warning(self.context, Involved { kind: &kind, namespace: &self.desired.namespace, name: &name, uid })
             .await
     }
@@ -106,7 +109,9 @@ fn container_failure(container: &ContainerStatus) -> Option<String> {
         return Some(reason_and_message(waiting.reason.as_deref(), waiting.message.as_deref()));
     }
     let ended = state.terminated.as_ref().or_else(|| container.last_state.as_ref()?.terminated.as_ref())?;
-    let (name, code, reason) = (&container.name, ended.exit_code, ended.reason.as_deref().unwrap_or("Error"));
+    let name = &container.name;
+    let code = ended.exit_code;
+    let reason = ended.reason.as_deref().unwrap_or("Error");
     (code != 0).then(|| format!("container {name} exits with code {code} ({reason}); see `kubectl logs --previous`"))
 }
 

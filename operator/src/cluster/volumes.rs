@@ -144,7 +144,9 @@ fn failure(claim: &PersistentVolumeClaim) -> Option<&str> {
 
 /// The uid ensures that the observed claim is changed. Without it, a deleted claim would be created again.
 async fn request(context: &Context, desired: &DesiredCluster, claim: &PersistentVolumeClaim) -> Result<(), Error> {
-    let (namespace, name, size) = (&desired.namespace, claim.name_any(), &desired.spec.storage.size);
+    let namespace = &desired.namespace;
+    let name = claim.name_any();
+    let size = &desired.spec.storage.size;
     let patch = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim",
         "metadata": { "name": name, "namespace": namespace, "uid": claim.metadata.uid },

@@ -43,7 +43,9 @@ pub async fn announce_edits(
     edits.retain(|name, _| at_risk(name).is_some() || predecessors(name).is_some());
     let (documents, unreadable) = new_documents(writer.context, writer.heartbeat, &edits).await;
     let crd_lacks_warnings = writer.cache.policies().crd_lacks_warnings;
-    let (mut events, mut statuses, mut waiting) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut events = Vec::new();
+    let mut statuses = Vec::new();
+    let mut waiting = BTreeSet::new();
     for (name, change) in edits {
         let Change::Put(policy, _) = change else { continue };
         let Some(document) = documents.get(&name) else {

@@ -30,7 +30,8 @@ impl GraceTimers {
 pub fn now() -> Timestamp {
     let now = Timestamp::now();
     if cfg!(test) {
-        let (virtual_now, real) = (tokio::time::Instant::now().into_std(), std::time::Instant::now());
+        let virtual_now = tokio::time::Instant::now().into_std();
+        let real = std::time::Instant::now();
         return now + virtual_now.saturating_duration_since(real) - real.saturating_duration_since(virtual_now);
     }
     now

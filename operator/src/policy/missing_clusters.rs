@@ -26,8 +26,10 @@ use crate::names::ClusterKey;
 pub async fn run(context: Context, cache: Arc<ObjectCache>, mut inbox: Inbox) {
     let heartbeat = context.heartbeats.start("the reporter of policies without a cluster");
     let writer = StatusWriter { context: &context, cache: &cache, heartbeat: &heartbeat };
-    let (mut queue, mut overrides) = (FairQueue::default(), FairQueue::default());
-    let (mut policy_timers, mut override_timers) = (GraceTimers::default(), GraceTimers::default());
+    let mut queue = FairQueue::default();
+    let mut overrides = FairQueue::default();
+    let mut policy_timers = GraceTimers::default();
+    let mut override_timers = GraceTimers::default();
     loop {
         let changed = inbox.take();
         overrides.extend(changed.overrides);

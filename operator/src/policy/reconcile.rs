@@ -149,7 +149,8 @@ impl PolicyReconciler {
             self.context.metrics.failed(CONTROLLER, "Unreadable");
             return false;
         }
-        let (admission, pods) = (Admission::of(&cluster), self.cache.pods(&self.key));
+        let admission = Admission::of(&cluster);
+        let pods = self.cache.pods(&self.key);
         let (result, view) = self.push(&cluster, &admission, &pods).await;
         if let Some(problem) = result.problem.as_ref().filter(|_| !self.pending.is_empty()) {
             tracing::info!(cluster = %self.key, "the policies do not match the desired set yet: {problem}");
@@ -208,11 +209,15 @@ impl PolicyReconciler {
         admission: &Admission,
         pods: &[Target],
     ) -> (PushResult, Option<ClusterView>) {
-        let (context, heartbeat) = (&self.context.clone(), &Arc::clone(&self.heartbeat));
-        let (key, resource) = (&self.key.clone(), &cluster.object_ref(&()));
+        let context = &self.context.clone();
+        let heartbeat = &Arc::clone(&self.heartbeat);
+        let key = &self.key.clone();
+        let resource = &cluster.object_ref(&());
         let request = PushRequest { context, heartbeat, key, resource, pods, cluster_id: cluster_id(cluster) };
-        let (started, mut has_sent) = (Instant::now(), false);
-        let (mut latest, mut problem) = (None, None);
+        let started = Instant::now();
+        let mut has_sent = false;
+        let mut latest = None;
+        let mut problem = None;
         for _ in 0..ATTEMPTS_MAX {
             let (view, is_outdated) = match self.pusher.read(&request).await {
                 Ok(read) => read,
@@ -381,8 +386,9 @@ impl PolicyReconciler {
             }
             consume_budget().await;
         }
-        let (context, cache, heartbeat) =
-            (&self.context.clone(), &Arc::clone(&self.cache), &Arc::clone(&self.heartbeat));
+        let context = &self.context.clone();
+        let cache = &Arc::clone(&self.cache);
+        let heartbeat = &Arc::clone(&self.heartbeat);
         let writer = StatusWriter { context, cache, heartbeat };
         writer.write(&mut unreported, inbox, |name| self.check(name, admission, result)).await;
         self.unreported = unreported;

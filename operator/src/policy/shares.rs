@@ -150,7 +150,8 @@ mod tests {
 
     #[test]
     fn namespace_above_its_share_may_change_and_shrink_but_not_grow() {
-        let (mut usage, size) = (Usage::default(), PolicySize::of_policy(100, 20 << 20));
+        let mut usage = Usage::default();
+        let size = PolicySize::of_policy(100, 20 << 20);
         usage.replace("a", PolicySize::default(), size);
         let mut shares = Shares::new(&usage, "home");
         assert!(shares.resize("a", size, PolicySize::of_policy(100, 21 << 20)).is_err());

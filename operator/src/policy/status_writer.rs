@@ -186,7 +186,8 @@ impl ClusterStatusWriter {
         let status = json!({ "policies": now });
         match write_status::<ClusterObject>(&context.client, POLICY_FIELD_MANAGER, &cluster.metadata, &status).await {
             Ok(written) => {
-                let (stored, version) = (policies(&written), version_of(&written.metadata));
+                let stored = policies(&written);
+                let version = version_of(&written.metadata);
                 self.last = Some(WrittenStatus { sent: now, stored, version, at: Instant::now() });
             }
             Err(error) if error.is_gone_or_replaced() => {}

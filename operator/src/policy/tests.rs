@@ -113,8 +113,9 @@ async fn list_without_its_crd_backs_off_to_30_s_and_notices_the_crd() {
     for _ in 0..9 {
         kubernetes.respond_once("GET /apis/quorate.dev/v1alpha1/quotaoverrides?", 404, failure(404, "NotFound"));
     }
-    let (mut watch, mut last, mut delays_ms) =
-        (watch_summaries(&context, WatchEvent::Override), Instant::now(), vec![]);
+    let mut watch = watch_summaries(&context, WatchEvent::Override);
+    let mut last = Instant::now();
+    let mut delays_ms = vec![];
     loop {
         match watch.next().await.unwrap() {
             Ok(WatchEvent::Override(_, Event::InitDone)) => break,

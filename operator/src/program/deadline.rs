@@ -67,7 +67,8 @@ mod tests {
         for has_head in [false, true] {
             let started = Instant::now();
             let patch = Patch::Apply(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "edge-0" } }));
-            let (pods, params) = (pods(has_head), PatchParams::apply("test"));
+            let pods = pods(has_head);
+            let params = PatchParams::apply("test");
             let written = pods.patch("edge-0", &params, &patch);
             let error = timeout(2 * DEADLINE, written).await.expect("it ends").unwrap_err();
             assert!(

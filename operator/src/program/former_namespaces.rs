@@ -150,7 +150,8 @@ fn unmanaged_override(resource: &QuotaOverride) -> Option<Value> {
 }
 
 fn unmanaged_binding(binding: &QuotaBinding) -> Option<Value> {
-    let (before, generation) = (binding.status.as_ref()?, binding.metadata.generation);
+    let before = binding.status.as_ref()?;
+    let generation = binding.metadata.generation;
     let mut next = before.clone();
     next.conditions = unmanaged_conditions(next.conditions, generation);
     next.warnings.clear();
@@ -167,7 +168,8 @@ fn unmanaged_conditions(mut conditions: Vec<Condition>, generation: Option<i64>)
     let now = Time(Timestamp::now());
     for &condition in ConditionType::ALL {
         if conditions.iter().any(|existing| existing.type_ == condition.as_str()) {
-            let (status, reason) = (ConditionStatus::Unknown, Reason::NotManaged);
+            let status = ConditionStatus::Unknown;
+            let reason = Reason::NotManaged;
             let message = format!("{} {}", reason.meaning(), reason.remedy());
             set_condition(&mut conditions, &Finding { condition, status, reason, message }, generation, &now);
         }
@@ -233,8 +235,8 @@ mod tests {
     async fn former_namespace_has_its_conditions_set_to_not_managed() {
         let (kubernetes, context) = scene().await;
         assert_eq!(report(&context, "old,shop", &[]).await, "shop");
-        let (cluster, policy) =
-            (kubernetes.get(CLUSTER).unwrap(), kubernetes.get(&format!("{POLICIES}/free")).unwrap());
+        let cluster = kubernetes.get(CLUSTER).unwrap();
+        let policy = kubernetes.get(&format!("{POLICIES}/free")).unwrap();
         assert_eq!(conditions(&cluster), ["Ready=Unknown NotManaged"]);
         assert_eq!(conditions(&policy)[..2], ["Accepted=Unknown NotManaged", "Enforced=Unknown NotManaged"]);
         assert_eq!((&cluster["status"]["ready"], &cluster["status"]["clusterId"]), (&Value::Null, &json!("c")));

@@ -59,7 +59,8 @@ impl ObservedLease {
     /// The observed state of a lease. If it is the same as `before`, it keeps the earlier time.
     fn new(spec: Option<&LeaseSpec>, before: Option<&Self>, now: Instant) -> Self {
         let spec = spec.cloned().unwrap_or_default();
-        let (holder, renewed) = (spec.holder_identity.unwrap_or_default(), spec.renew_time);
+        let holder = spec.holder_identity.unwrap_or_default();
+        let renewed = spec.renew_time;
         let seconds = spec.lease_duration_seconds.and_then(|s| u64::try_from(s).ok());
         let duration = seconds.map_or(DURATION, Duration::from_secs);
         let at = before.filter(|b| b.holder == holder && b.renewed == renewed).map_or(now, |before| before.at);

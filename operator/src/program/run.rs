@@ -49,7 +49,8 @@ pub async fn run(cli: Cli, connect: Connect) -> Result<(), String> {
     let signal = stop_signal().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let identity = identity();
     let context = context(&cli, connect, &identity).await?;
-    let (metrics, heartbeats) = (Arc::clone(&context.metrics), context.heartbeats.clone());
+    let metrics = Arc::clone(&context.metrics);
+    let heartbeats = context.heartbeats.clone();
     let (ready, is_ready) = watch::channel(Some("starting".to_owned()));
     let address = SocketAddr::new(cli.bind_host, cli.metrics_port);
     let http = http::serve(address, Arc::clone(&metrics), is_ready, heartbeats.clone())?;

@@ -212,7 +212,9 @@ fn split(path: &str) -> Option<(String, String)> {
     }
     let (above, below) = path.split_once("/namespaces/")?;
     let mut words = below.split('/');
-    let (namespace, plural, _) = (words.next()?, words.next()?, words.next()?);
+    let namespace = words.next()?;
+    let plural = words.next()?;
+    let _ = words.next()?;
     Some((format!("{above}/namespaces/{namespace}/{plural}"), format!("{above}/{plural}")))
 }
 

@@ -90,7 +90,8 @@ pub fn accepted() -> Value {
 pub fn path_of(object: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let plural = format!("{}s", text(&object["kind"]).to_lowercase()).replace("policys", "policies");
-    let (namespace, name) = (text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]));
+    let namespace = text(&object["metadata"]["namespace"]);
+    let name = text(&object["metadata"]["name"]);
     format!("/apis/{}/namespaces/{namespace}/{plural}/{name}", text(&object["apiVersion"]))
 }
 

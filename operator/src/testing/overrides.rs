@@ -76,7 +76,8 @@ impl SharedOverrides {
             next.remove(&policy_ref(name));
         }
         for (position, definition) in change.put.into_iter().enumerate() {
-            let (name, prefix) = (policy_ref(&definition.name), format!("{}/", definition.name.namespace));
+            let name = policy_ref(&definition.name);
+            let prefix = format!("{}/", definition.name.namespace);
             let stored =
                 StoredOverride { definition, owner: change.owner, revision: self.revision + 1, is_expired: false };
             if next.insert(name, stored).is_some_and(|before| before.owner != change.owner) {

@@ -86,7 +86,8 @@ pub struct ManualCache {
 
 impl ManualCache {
     pub fn new() -> Self {
-        let ((cluster_store, clusters), (pod_store, pods)) = (store(), store());
+        let (cluster_store, clusters) = store();
+        let (pod_store, pods) = store();
         let cache = ObjectCache::new(
             vec![Scope { namespace: None, objects: cluster_store }],
             vec![Scope { namespace: None, objects: pod_store }],

@@ -27,7 +27,10 @@ fn readme_is_short_and_shows_only_commands_that_tests_run() {
                 language = Some(opened);
                 let is_tested = opened == "console" && [TRY_IT, INSTALL].contains(&section);
                 let is_policy = opened == "yaml" && section == TRY_IT;
-                assert!(is_tested || is_policy || ["sh", "python"].contains(&opened), "a block of {opened:?} below {section:?}");
+                assert!(
+                    is_tested || is_policy || ["sh", "python"].contains(&opened),
+                    "a block of {opened:?} below {section:?}"
+                );
             }
             (None, Some("sh")) => shown.push(line),
             (None, Some("python")) => assert!(repository_text("docs/recipes/api-key.md").contains(line), "{line}"),

@@ -52,7 +52,8 @@ fn all_fields_reach_the_binding_and_come_back() {
     assert_eq!(binding.keys.iter().map(|it| it.source.clone()).collect::<Vec<_>>(), sources);
     assert_eq!(binding.keys.iter().map(|it| &*it.key).collect::<String>(), "abcdefgh");
     let costs: Vec<_> = binding.costs.iter().map(|it| (&*it.unit, it.reserve, it.source.clone())).collect();
-    let (json, header) = (CostSource::ResponseJson, CostSource::ResponseHeader);
+    let json = CostSource::ResponseJson;
+    let header = CostSource::ResponseHeader;
     assert_eq!(costs, [("tokens", 4000, json("/Usage/a~1b".to_owned())), ("usd", 1, header("x-cost".to_owned()))]);
     let json = serde_json::to_vec(&BindingDocument::from(&binding)).unwrap();
     assert_eq!(parse_binding(&json, false).unwrap().binding, binding);

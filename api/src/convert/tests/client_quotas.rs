@@ -150,7 +150,8 @@ fn override_object_stores_only_what_it_changes() {
         starts_on: None,
         soft: None,
     };
-    let (time_zone, starts_on) = (Some("Asia/Kathmandu".into()), Some(15));
+    let time_zone = Some("Asia/Kathmandu".into());
+    let starts_on = Some(15);
     let monthly =
         LimitValues { name: "monthly".to_owned(), limit: None, burst: None, time_zone, starts_on, soft: None };
     let expected = QuotaOverride {

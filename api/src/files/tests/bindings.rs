@@ -42,7 +42,8 @@ fn binding_may_have_the_name_of_a_policy_but_not_of_another_binding() {
 
 #[test]
 fn second_binding_for_a_route_is_an_error_that_names_both_places() {
-    let (first, second) = (binding("a", "targetRefs: [{name: r}]"), binding("b", "targetRefs: [{name: q}, {name: r}]"));
+    let first = binding("a", "targetRefs: [{name: r}]");
+    let second = binding("b", "targetRefs: [{name: q}, {name: r}]");
     assert_one(
         &files(&[&first, &second]).unwrap_err(),
         "document 2: spec.targetRefs[1].name: the route shop/r already has the binding shop/a in a.yaml, document 1",
@@ -124,7 +125,8 @@ fn binding_that_no_policy_can_match_is_reported_with_the_cause() {
 fn costs_are_compared_with_the_limits_that_can_match() {
     let costs =
         |reserve| format!("keys: [{CLIENT}], costs: [{{unit: t, reserve: {reserve}, from: ResponseJson, name: /n}}]");
-    let (hits, tokens) = (format!("limits: [{{{DAILY}}}]"), format!("limits: [{{{DAILY}, unit: t}}]"));
+    let hits = format!("limits: [{{{DAILY}}}]");
+    let tokens = format!("limits: [{{{DAILY}, unit: t}}]");
     assert_one(&warned(&costs(1), &hits), r#"spec.costs[0].unit: no matching limit has the unit "t""#);
     assert_one(&warned(&costs(11), &tokens), "spec.costs[0].reserve: 11 is more than the limit daily of shop/p");
     assert_one(&warned(&format!("keys: [{CLIENT}]"), &tokens), r#"spec.costs: has no cost in "t""#);
@@ -185,8 +187,8 @@ fn policy_that_never_applies_is_reported_next_to_a_general_one_unless_it_is_mean
 
 #[test]
 fn secret_in_a_plain_header_and_wildcards_are_reported() {
-    let (hits, tokens) =
-        (format!("limits: [{{{DAILY}}}]"), format!("onExpiry: Refund, limits: [{{{DAILY}, unit: t}}]"));
+    let hits = format!("limits: [{{{DAILY}}}]");
+    let tokens = format!("onExpiry: Refund, limits: [{{{DAILY}, unit: t}}]");
     for name in ["Authorization", "X-Api-Key"] {
         let keys = |from| format!("keys: [{{key: client_id, from: {from}, name: {name}}}]");
         assert_one(&warned(&keys("Header"), &hits), "use from: HeaderDigest");

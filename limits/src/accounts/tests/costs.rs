@@ -47,7 +47,8 @@ fn settlement_reaches_an_account_once_even_if_its_reservation_named_no_cost() {
 
 #[test]
 fn descriptor_with_the_best_override_or_the_most_keys_gives_an_account_its_terms() {
-    let (mut world, request) = (world(price_list(false)), and_with("plan", "pro", tokens("a", 5000)));
+    let mut world = world(price_list(false));
+    let request = and_with("plan", "pro", tokens("a", 5000));
     let remaining = |decision: Decision| decision.limits.iter().map(|it| it.remaining).collect::<Vec<_>>();
     assert_eq!(remaining(world.decision(&request)), [95_000; 2]);
     world.put_overrides(vec![QuotaOverride { priority: 1, ..deal(20_000, Some("2027-03-31T00:00:00Z")) }]);
@@ -147,7 +148,8 @@ fn partial_request_is_not_cut_by_soft_limits_or_units() {
 #[test]
 fn another_unit_is_another_counter() {
     for policy in policies() {
-        let (mut world, mut other) = (world(policy.clone()), policy.clone());
+        let mut world = world(policy.clone());
+        let mut other = policy.clone();
         assert!(world.admits(&tokens("a", 900)));
         other.limits[0].unit = Some("usd".into());
         if other.limits[0].has_variants() {
@@ -172,7 +174,8 @@ fn priority_comes_before_specificity_and_an_override_can_be_soft() {
         }];
         Policy { overrides, ..plain(vec![day(10)]) }
     };
-    let (mut world, mut request) = (world(plan(0)), client("a", 0));
+    let mut world = world(plan(0));
+    let mut request = client("a", 0);
     request.descriptors[0].entries.push(("plan".into(), "pro".into()));
     let limit = |world: &mut World| {
         world.machine = StateMachine::decode(&world.bytes()).unwrap();

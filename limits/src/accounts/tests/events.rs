@@ -20,11 +20,12 @@ fn denials(world: &World) -> Vec<u64> {
 impl World {
     /// Sends a request that is denied. Returns whether that has changed an account, which a node must have known before.
     fn denial_writes(&mut self, request: &Request) -> bool {
-        let (command, now) = (self.command(request), ClusterTime(self.now));
+        let command = self.command(request);
+        let now = ClusterTime(self.now);
         let denial = crate::testing::decision(self.machine.evaluate(now, &command));
         let Command::Decide { charges, .. } = &command else { unreachable!() };
-        let (is_expected, before) =
-            (self.machine.denial_writes(now, charges, &denial), self.machine.state.counters.sum());
+        let is_expected = self.machine.denial_writes(now, charges, &denial);
+        let before = self.machine.state.counters.sum();
         assert!(!self.admits(request));
         assert_eq!(self.machine.state.counters.sum() != before, is_expected);
         is_expected
@@ -197,7 +198,8 @@ fn events_are_bounded_and_the_largest_namespace_gives_way() {
     let mut world = world(billed(vec![monthly()]));
     assert!(world.admits(&tokens("a", 800)));
     let (small, _) = world.machine.events("test", None).unwrap().events().next().unwrap();
-    let (large, mut events) = (Event { domain: "x".repeat(100_000), ..small.clone() }, Events::default());
+    let large = Event { domain: "x".repeat(100_000), ..small.clone() };
+    let mut events = Events::default();
     events.add("small", &small);
     let kept = |events: &Events, namespace| events.span(&settings(), namespace).map(|cursor| cursor.number);
     (0..200).for_each(|_| events.add("one", &large));

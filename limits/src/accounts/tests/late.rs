@@ -109,7 +109,8 @@ fn report_with_id_and_time_is_a_repeat_and_then_too_old() {
     for (time, kept_from) in
         [("2027-03-30T11:00:00Z", "2027-03-30T12:00:00Z"), ("2027-04-20T00:00:00Z", "2027-04-20T00:00:00Z")]
     {
-        let (mut world, timed) = (world(with_grace(HOUR)), at(time, report("a", 1)));
+        let mut world = world(with_grace(HOUR));
+        let timed = at(time, report("a", 1));
         assert!(matches!(world.report_with_id("r", &timed), ReservationOutcome::Attempted(_)));
         world.advance_to(kept_from).advance(DAY + 3599 * SECOND);
         world.machine = StateMachine::decode(&world.bytes()).unwrap();

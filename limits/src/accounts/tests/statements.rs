@@ -325,7 +325,8 @@ fn running_counter_is_unnamed_if_its_limit_goes_when_accounts_come() {
 
 #[test]
 fn adoption_in_another_time_zone_names_no_other_counter() {
-    let (mut world, night) = (world(plain(vec![monthly()])), ["04-01T02:00", "04-01T06:00"]);
+    let mut world = world(plain(vec![monthly()]));
+    let night = ["04-01T02:00", "04-01T06:00"];
     assert!(world.admits(&tokens("a", 10)));
     world.put(plain(vec![monthly_in("America/New_York")]));
     assert!(world.admits(&tokens("b", 10)));
@@ -338,7 +339,8 @@ fn adoption_in_another_time_zone_names_no_other_counter() {
 
 #[test]
 fn reservation_keeps_the_corrected_end_of_its_period_pending() {
-    let (mut world, midnight) = (world(billed(vec![monthly_in("Europe/Berlin")])), ["10-31T22:30", "10-31T23:00"]);
+    let mut world = world(billed(vec![monthly_in("Europe/Berlin")]));
+    let midnight = ["10-31T22:30", "10-31T23:00"];
     // After the step back, the end of October is estimated, without the change of the clocks.
     world.advance_to("2027-09-30T22:00:01Z").set_date("2027-09-30T21:00:00Z");
     world.hold_long(&tokens("a", 400));
@@ -362,7 +364,8 @@ fn reservation_keeps_its_period_pending_after_a_leap_has_moved_it() {
 
 #[test]
 fn reservation_keeps_its_period_pending_after_the_date_has_returned() {
-    let (mut world, last_day) = (world(billed(vec![monthly()])), ["05-31", "06-01"]);
+    let mut world = world(billed(vec![monthly()]));
+    let last_day = ["05-31", "06-01"];
     world.set_date("2027-05-24T12:00:00Z");
     assert!(world.admits(&tokens("a", 1)));
     world.set_date("2027-03-30T12:00:00Z");

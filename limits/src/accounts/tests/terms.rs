@@ -182,7 +182,8 @@ fn date_that_jumps_over_an_expiry_and_an_end_leaves_the_plan_of_that_end() {
     let expiries = [("2027-03-31T00:00:00Z", FREE), ("2027-04-01T00:00:00Z", PRO), ("2027-04-02T00:00:00Z", PRO)];
     for (expiry, limit) in expiries {
         for (is_leap, is_for_many) in [(true, false), (true, true), (false, false)] {
-            let (mut world, mut trial) = (world(billed(vec![monthly()])), deal(PRO, Some(expiry)));
+            let mut world = world(billed(vec![monthly()]));
+            let mut trial = deal(PRO, Some(expiry));
             if is_for_many {
                 trial.matches[0].value = ValueMatch::Prefix("a".to_owned());
             }
@@ -282,7 +283,8 @@ fn reservation_keeps_its_own_plan_and_place_across_many_changes_of_plan() {
                 }
                 world.row().figures()
             };
-            let (actual, exact) = (figures(true), figures(false));
+            let actual = figures(true);
+            let exact = figures(false);
             if (used, turns) == (0, 100) {
                 // The free plan is used up only after the 32nd change, from which the order of charges is not kept.
                 assert!((exact.limit..=FREE + 3 * turns).contains(&actual.limit));
@@ -466,7 +468,8 @@ fn edit_is_shown_at_once_and_stored_by_a_pass_that_writes_no_event() {
     world.send(vec![Command::SetCountersMax(100_000)]);
     world.send((0..600).map(|id| world.command(&tokens(&id.to_string(), 500))).collect());
     let plans = |world: &World, span| {
-        let (mut next, mut plans) = (Some(AccountPosition::default()), Vec::new());
+        let mut next = Some(AccountPosition::default());
+        let mut plans = Vec::new();
         while let Some(page) = next.and_then(|from| world.machine.accounts(&policy_name("p"), from)) {
             plans.extend(page.periods(span).map(|(_, period)| period.plan_limit()));
             next = page.next;

@@ -245,8 +245,8 @@ fn request_whose_wait_has_ended_keeps_its_place_for_a_repetition() {
     let mut world = world();
     assert!((0..3).all(|reservation| world.reserve(reservation, "a", 1)));
     let ask = |world: &mut World, reservation: u128, wait_ns: u64| {
-        let (key, reserve) =
-            (Some(RequestKey { id: 77, fingerprint: 1 }), Some(Reserve { wait_ns, ..ten_seconds(reservation) }));
+        let key = Some(RequestKey { id: 77, fingerprint: 1 });
+        let reserve = Some(Reserve { wait_ns, ..ten_seconds(reservation) });
         let attempt = Attempt { key, reserve, ..world.attempt_of("a", 1) };
         world.attempt(attempt).is_queued
     };
@@ -279,7 +279,8 @@ fn owner_renews_and_releases_reservations_together_with_locks() {
         assert!(world.attempt(attempt).decision.admitted);
     }
     let of_owner = |world: &mut World, renew: bool| {
-        let (domain, owner) = ("default".into(), Arc::clone(&owner));
+        let domain = "default".into();
+        let owner = Arc::clone(&owner);
         let command = if renew {
             LockCommand::RenewOwner { domain, owner, ttl_ns: 20 * SECOND }
         } else {

@@ -17,7 +17,8 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let (lock, owner) = (0..2_u8, 0..4_u8);
+    let lock = 0..2_u8;
+    let owner = 0..4_u8;
     let step = prop_oneof![
         6 => (lock.clone(), owner.clone(), 1..8_u64, prop_oneof![Just(1), Just(1), Just(2)], any::<bool>())
             .prop_map(|(lock, owner, ttl, permits, waits)| Step::Acquire { lock, owner, ttl, permits, waits }),
@@ -37,7 +38,9 @@ proptest! {
     #[test]
     fn holders_never_exceed_what_each_of_them_allows(steps in steps()) {
         let mut world = world();
-        let (mut tokens, mut asks, mut last) = (BTreeMap::new(), BTreeMap::new(), 0);
+        let mut tokens = BTreeMap::new();
+        let mut asks = BTreeMap::new();
+        let mut last = 0;
         for (ask, step) in (1..).zip(steps) {
             let text = |number: u8| -> Arc<str> { number.to_string().into() };
             match step {
@@ -97,7 +100,8 @@ proptest! {
 /// Commands that do not depend on earlier outcomes.
 fn commands() -> impl Strategy<Value = Vec<(u64, LockCommand)>> {
     let text = |number: u8| -> Arc<str> { number.to_string().into() };
-    let (lock, owner) = (0..4_u8, 0..2_u8);
+    let lock = 0..4_u8;
+    let owner = 0..2_u8;
     let command = prop_oneof![
         4 => (lock.clone(), owner.clone(), 1..20_u64, any::<bool>()).prop_map(move |(lock, owner, ttl, waits)| {
             let acquire = Acquire { ttl_ns: ttl * SECOND, ..acquire(&text(lock), &text(owner)) };

@@ -201,7 +201,8 @@ proptest! {
         for decision in &decisions {
             encoder.push_decision(decision);
         }
-        let (encoded, outcomes) = (encoder.finish(), decisions.into_iter().map(Outcome::Decided).collect::<Vec<_>>());
+        let encoded = encoder.finish();
+        let outcomes = decisions.into_iter().map(Outcome::Decided).collect::<Vec<_>>();
         prop_assert_eq!(encoded.as_bytes(), outcomes.iter().flat_map(encode).collect::<Vec<_>>());
         prop_assert_eq!(encoded.to_vec(), outcomes);
     }
@@ -213,7 +214,8 @@ proptest! {
 
     #[test]
     fn truncated_and_extended_bytes_are_refused(batch in batches(), outcomes in outcomes()) {
-        let (batch, outcomes) = (batch.encode(), encode_outcomes(&outcomes));
+        let batch = batch.encode();
+        let outcomes = encode_outcomes(&outcomes);
         for length in 0..batch.len() {
             prop_assert!(Batch::decode(&batch[..length]).is_err());
         }

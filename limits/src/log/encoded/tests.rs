@@ -154,7 +154,8 @@ fn part_with_too_many_commands_is_refused_before_decoding() {
 
 #[test]
 fn decision_without_a_copy_has_the_bytes_of_its_command() {
-    let (policy, counters) = (crate::PolicyId(3), [crate::CounterId([7; 16])].into_iter().collect());
+    let policy = crate::PolicyId(3);
+    let counters = [crate::CounterId([7; 16])].into_iter().collect();
     let charge = Charge { policy, resolved: crate::Resolved::default(), hits: 2, counters, given: None };
     let mut commands = EncodedCommands::default();
     commands.push_decide(300, std::slice::from_ref(&charge));

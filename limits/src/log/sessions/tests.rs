@@ -17,7 +17,8 @@ fn opened() -> Sessions {
 
 /// A result with this many limit states, which `remaining` distinguishes from others.
 fn result(remaining: u64, limits: usize) -> NewResult {
-    let (limit, mut result) = (LimitState { remaining, ..LimitState::default() }, NewResult::with_capacity(1));
+    let limit = LimitState { remaining, ..LimitState::default() };
+    let mut result = NewResult::with_capacity(1);
     result.push(&Outcome::Decided(Decision { admitted: true, limits: vec![limit; limits].into() }));
     result
 }

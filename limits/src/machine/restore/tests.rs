@@ -47,7 +47,9 @@ fn name(name: &str) -> LockName {
 }
 
 fn request(lock: &str, owner: &str, seconds: u64) -> Acquire {
-    let (lock, owner, ttl_ns) = (name(lock), owner.into(), seconds * SECOND);
+    let lock = name(lock);
+    let owner = owner.into();
+    let ttl_ns = seconds * SECOND;
     Acquire { lock, owner, id: "".into(), ttl_ns, permits: 1, delay_ns: 0, wait: None }
 }
 

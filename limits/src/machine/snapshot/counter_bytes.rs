@@ -21,7 +21,8 @@ pub(super) fn encode_counter(counter: &Counter, value: &CounterValue, version: u
     }
     if value.layout != CounterLayout::Words {
         let older = value.layout.extension().map_or(&[][..], |bytes| bytes);
-        let (length, bytes) = (older.len() as u64, length_bytes(counter.kind()));
+        let length = older.len() as u64;
+        let bytes = length_bytes(counter.kind());
         debug_assert!(length >> (8 * bytes) == 0, "there are at most 8 variants with 129 bins of 20 bytes");
         out.extend(length.to_le_bytes().into_iter().take(bytes));
         out.extend(older);

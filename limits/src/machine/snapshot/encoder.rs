@@ -30,7 +30,8 @@ impl PieceEncoder {
         piece.extend((header.len() as u64).to_le_bytes());
         piece.extend(header);
         piece.extend(state.counters.len().to_le_bytes());
-        let (rest, shards) = (Some(state.hash_of_rest()), state.counters.into_shards().into_iter());
+        let rest = Some(state.hash_of_rest());
+        let shards = state.counters.into_shards().into_iter();
         Self { version, piece_bytes, piece, shards, shard: None, rest, sum: 0 }
     }
 }

@@ -188,9 +188,12 @@ pub(super) fn encode_header(state: &ReplicatedState, version: u8) -> Vec<u8> {
         header = codec::append(header, &added);
     }
     if version > VERSIONS[1] {
-        let (traceable_since, reservations) = (state.table.traceable_since(), state.reservations.additions());
-        let (pause, origin, date, overrides) =
-            (state.locks.pause(), state.origin, state.date, state.overrides.to_stored());
+        let traceable_since = state.table.traceable_since();
+        let reservations = state.reservations.additions();
+        let pause = state.locks.pause();
+        let origin = state.origin;
+        let date = state.date;
+        let overrides = state.overrides.to_stored();
         let keyspaces = Arc::clone(&state.keyspaces);
         header = codec::append(
             header,
@@ -199,8 +202,10 @@ pub(super) fn encode_header(state: &ReplicatedState, version: u8) -> Vec<u8> {
     }
     if version > VERSIONS[2] {
         header = codec::append(header, &(state.table.edits(), RestoredHolders::of(state), state.table.kept_until()));
-        let (books, register) = (state.table.books(), state.register.clone());
-        let (spendings, events) = (state.reservations.spendings(), state.events.to_stored());
+        let books = state.table.books();
+        let register = state.register.clone();
+        let spendings = state.reservations.spendings();
+        let events = state.events.to_stored();
         header = codec::append(header, &AccountAdditions { books, register, spendings, events });
         header = codec::append(header, &state.bindings.to_stored());
     }

@@ -50,8 +50,8 @@ fn newer_world() -> World {
 fn newest_world() -> World {
     let mut world = world();
     world.raise(EXACT_COMBINATIONS);
-    let (key, reserve) =
-        (Some(crate::RequestKey { id: 1, fingerprint: 2 }), Some(crate::reservations::tests::ten_seconds(3)));
+    let key = Some(crate::RequestKey { id: 1, fingerprint: 2 });
+    let reserve = Some(crate::reservations::tests::ten_seconds(3));
     let attempt = crate::Attempt { key, reserve, owner: Some("o".into()), ..world.attempt_of("a", 1) };
     world.attempt(attempt);
     assert_eq!(world.bytes()[0], 3);

@@ -19,7 +19,8 @@ const NOT: u8 = 6;
 impl Specificity {
     /// Like [`Specificity::of`], for bytes that begin with an encoded list of conditions.
     pub fn of_encoded(conditions: &[u8], priority: i32, entries: &[KeyValue], level: Level) -> Option<Self> {
-        let (mut rank, mut reader) = (Self { priority, ..Self::default() }, ConditionReader(conditions));
+        let mut rank = Self { priority, ..Self::default() };
+        let mut reader = ConditionReader(conditions);
         for _ in 0..reader.take::<usize>()? {
             let key = reader.take::<&[u8]>()?;
             let value = entries.iter().find(|(name, _)| name.as_bytes() == key).map(|(_, value)| value.as_str());
@@ -60,7 +61,8 @@ impl<'a> ConditionReader<'a> {
                 Some(bytes.is_some_and(|it| if variant == PREFIX { it.starts_with(text) } else { it.ends_with(text) }))
             }
             CIDR => {
-                let (address, mut bits) = (value.and_then(|value| ClientAddress::parse(value, level)), None);
+                let address = value.and_then(|value| ClientAddress::parse(value, level));
+                let mut bits = None;
                 for _ in 0..self.take::<usize>()? {
                     let network = self.take::<Network>()?;
                     bits = bits.max(address.as_ref().and_then(|address| address.bits_in(&network)));
@@ -90,7 +92,8 @@ mod tests {
             ValueMatch::Cidr(["10.0.0.0/8", "10.0.0.0/24", "fd00::/8"].map(|it| it.parse().unwrap()).to_vec()),
         ];
         let all: Vec<_> = positive.into_iter().flat_map(|it| [ValueMatch::Not(Box::new(it.clone())), it]).collect();
-        let (values, level) = (["a", "", "0.10", "10.0.0.1", "10.1.0.2", "fd00::1"], Level(LATEST));
+        let values = ["a", "", "0.10", "10.0.0.1", "10.1.0.2", "fd00::1"];
+        let level = Level(LATEST);
         for (one, other) in all.iter().flat_map(|one| all.iter().map(move |other| (one, other))) {
             let matches =
                 [("x", one), ("y", other)].map(|(key, it)| KeyMatch { key: key.to_owned(), value: it.clone() });

@@ -102,7 +102,8 @@ fn pieces_beyond_the_maximum_are_refused_until_others_expire() {
 fn one_of_two_large_sets_at_the_same_time_succeeds() {
     let mut world = world(vec![]);
     let piece = |name: &str| vec![large(name, usize::try_from(STAGED_BYTES_MAX).unwrap() / 8)];
-    let (sets, mut given_up) = ([SetId(1), SetId(2)], None);
+    let sets = [SetId(1), SetId(2)];
+    let mut given_up = None;
     for at in 0..5 {
         for set in sets.into_iter().filter(|set| given_up != Some(*set)).collect::<Vec<_>>() {
             if stage(&mut world, set, at, piece(&format!("{}-{at}", set.0))) != StagedOutcome::Kept {

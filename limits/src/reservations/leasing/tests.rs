@@ -287,7 +287,8 @@ fn bucket(hits: u64, burst: u64) -> Policy {
 
 #[test]
 fn bucket_that_was_lowered_gets_back_no_hits_of_others() {
-    let (slow, fast) = (1, 20 * 86_400);
+    let slow = 1;
+    let fast = 20 * 86_400;
     for (case, [first, second, last]) in [
         ("smaller", [bucket(slow, 100), bucket(slow, 100), bucket(slow, 50)]),
         ("slower", [bucket(fast, 120), bucket(fast, 120), bucket(slow, 101)]),

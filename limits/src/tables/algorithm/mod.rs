@@ -254,7 +254,8 @@ pub fn give_back(
     others: u64,
     charged_at: ClusterTime,
 ) -> (CounterValue, u64) {
-    let (words, charged_at) = (counter.words, charged_at.0);
+    let words = counter.words;
+    let charged_at = charged_at.0;
     match limit.algorithm {
         Algorithm::FixedWindow | Algorithm::CalendarWindow => {
             fixed_window::give_back(words, now.0, limit, hits, charged_at)

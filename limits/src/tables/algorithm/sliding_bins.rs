@@ -143,7 +143,8 @@ impl Bins {
             return CounterValue { words: CounterWords([now, 0, 0]), layout: CounterLayout::Bins(None) };
         };
         let mut bytes: SmallVec<[u8; 128]> = SmallVec::new();
-        let (mut newer, mut hits) = (newest.at, 0u64);
+        let mut newer = newest.at;
+        let mut hits = 0u64;
         for bin in older {
             write_number(newer.saturating_sub(bin.at), &mut bytes);
             write_number(bin.hits, &mut bytes);
@@ -273,7 +274,8 @@ pub fn squeeze(counter: &mut CounterValue, weight: u64) {
 /// Whether bytes from a snapshot are valid older bins of a counter with these words.
 pub fn are_older_bins(CounterWords([at, _, hits]): CounterWords, bytes: &[u8]) -> bool {
     let mut older = BinReader { at, bytes };
-    let (mut count, mut sum) = (1, 0u64);
+    let mut count = 1;
+    let mut sum = 0u64;
     for bin in older.by_ref() {
         count += 1;
         sum = sum.saturating_add(bin.hits);

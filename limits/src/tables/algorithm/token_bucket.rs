@@ -78,7 +78,8 @@ pub fn units(hits: u64, limit: &Limit) -> u128 {
 }
 
 pub fn evaluate(counter: Option<CounterWords>, now: u64, limit: &Limit, hits: i64) -> Evaluation {
-    let (capacity, size) = (capacity(limit), hits.unsigned_abs());
+    let capacity = capacity(limit);
+    let size = hits.unsigned_abs();
     let mut bucket = Bucket::at(counter, now, limit);
     if hits > 0 && bucket.used.saturating_add(size) > capacity {
         let retry_ns = if size > capacity { u64::MAX } else { bucket.refill_ns(capacity - size, limit) };

@@ -155,7 +155,10 @@ impl BindingTable {
         let name = stored.binding.name.clone();
         for route in stored.binding.route_names() {
             if let Some(holder) = self.routes.insert(route.clone(), name.clone()).filter(|holder| *holder != name) {
-                let (namespace, binding, route, holder) = (name.namespace, name.name, route.name, holder.name);
+                let namespace = name.namespace;
+                let binding = name.name;
+                let route = route.name;
+                let holder = holder.name;
                 return Err(BindingRefusal::RouteTaken { namespace, binding, route, holder });
             }
             self.deleted.forget(&BindingRef::Route(route));

@@ -115,7 +115,8 @@ fn only_the_owner_changes_deletes_or_prunes_a_binding() {
     assert_eq!(put(&mut world, vec![binding("a", &[]), binding("b", &[])]), refused);
     assert_eq!(delete(&mut world, [policy_name("a")]), refused);
     assert_eq!(put(&mut world, vec![binding("b", &[]), binding("c", &[])]), applied(3));
-    let (rules, wanted) = (world.machine.rules(), vec![binding("b", &[]), binding("d", &[])]);
+    let rules = world.machine.rules();
+    let wanted = vec![binding("b", &[]), binding("d", &[])];
     for (prune, delete) in [(true, vec![policy_name("c")]), (false, Vec::new())] {
         let expected = BindingChange { owner: Owner::Api, put: vec![binding("d", &[])], delete };
         assert_eq!(rules.bindings().differences(Owner::Api, wanted.clone(), prune), expected);
@@ -176,7 +177,8 @@ fn snapshot_and_restore_keep_bindings_and_what_was_deleted() {
     let mut world = world();
     put(&mut world, vec![binding("a", &["one", "two"]), binding("b", &["three"])]);
     delete(&mut world, [policy_name("b")]);
-    let (before, bytes) = (world.machine.rules(), world.bytes());
+    let before = world.machine.rules();
+    let bytes = world.bytes();
     let decoded = StateMachine::decode(&bytes).unwrap();
     assert_eq!((decoded.rules().bindings(), decoded.freeze().encode()), (before.bindings(), bytes));
     let restore = Restore { backup: 1, age_ns: 0, wall_clock_us: 1, pause_ns: None, voters: 1 };

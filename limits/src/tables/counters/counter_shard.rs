@@ -226,7 +226,8 @@ impl CounterShard {
 
     /// Inserts a counter, or replaces and returns the one with its id.
     pub fn put(&mut self, counter: Counter, layout: CounterLayout) -> Option<(Counter, CounterValue)> {
-        let (id, before) = (counter.id, self.counters.put(counter));
+        let id = counter.id;
+        let before = self.counters.put(counter);
         let had_older = before.is_some_and(|before| before.has_older());
         let older = match layout.into_extension() {
             Some(bins) => self.older.put(OlderBins { id, bins }),

@@ -162,7 +162,8 @@ impl Counters {
     }
 
     fn insert(&mut self, counter: Counter, value: CounterValue) {
-        let (policy, weight) = (counter.policy(), value.weight());
+        let policy = counter.policy();
+        let weight = value.weight();
         let shard = Arc::make_mut(&mut self.shards[shard_of(counter.id)]);
         if let Some((before, value)) = shard.put(counter, value.layout) {
             if before.policy() == policy && value.weight() == weight && before.label() == counter.label() {

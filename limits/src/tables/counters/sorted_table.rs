@@ -194,7 +194,8 @@ impl<T: Record> SortedTable<T> {
 
     /// The same without the marks.
     fn search(&self, id: CounterId) -> Result<usize, usize> {
-        let (mut place, wanted) = (self.home(id), u128::from_be_bytes(id.0));
+        let mut place = self.home(id);
+        let wanted = u128::from_be_bytes(id.0);
         loop {
             match self.at(place).map(|record| u128::from_be_bytes(record.id().0)) {
                 Some(found) if found < wanted => place += 1,

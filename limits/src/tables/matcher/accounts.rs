@@ -88,7 +88,8 @@ impl Rules {
             let keys = charges[at].terms().and_then(|terms| terms.keys.as_ref());
             (self.precedence(&charges[at], descriptor), keys.map_or(0, |keys| keys.iter().count()), Reverse(at))
         });
-        let (lead, mut has_costs) = (lead.map(|(at, _)| *at), false);
+        let lead = lead.map(|(at, _)| *at);
+        let mut has_costs = false;
         for &(at, descriptor) in sharing {
             let spending = charges[at].resolved.spending.as_mut().map(Arc::make_mut);
             if let Some(terms) = spending.and_then(|spending| spending.terms.as_mut()) {
@@ -120,7 +121,8 @@ impl Rules {
 
     /// What an admitted decision has added to accounts, without its reports. These rules must have matched its charges.
     pub fn charged_to_accounts(&self, charges: &[Charge], decision: &Decision) -> Vec<GivenBack> {
-        let (mut added, mut states) = (BTreeMap::new(), decision.limits.iter());
+        let mut added = BTreeMap::new();
+        let mut states = decision.limits.iter();
         for charge in charges.iter().filter(|_| decision.admitted) {
             let policy = self.policy(charge.policy);
             let limits = policy.map_or(&[][..], |policy| &policy.limits);
@@ -151,8 +153,10 @@ impl Rules {
         let (id, row) = self.table.find(name)?;
         let indexed = IndexedPolicy::new(&self.settings.secret, id, row);
         let client = &Descriptor::of(client.iter().map(|(key, value)| (key.as_str(), value.as_str()))).entries;
-        let (values, (resolved, is_exempt)) = (indexed.values(client, self)?, indexed.resolve(client, self));
-        let (client, terms) = (ClientValues::of(&values), indexed.terms(client, None, self));
+        let values = indexed.values(client, self)?;
+        let (resolved, is_exempt) = indexed.resolve(client, self);
+        let terms = indexed.terms(client, None, self);
+        let client = ClientValues::of(&values);
         let resolved = Resolved {
             overridden: if is_exempt { Overridden::None } else { resolved.overridden },
             spending: Some(Arc::new(Spending { client, terms, ..Spending::default() })),

@@ -6,8 +6,11 @@ use crate::policy::request::Request;
 impl Rules {
     /// Each item is one step. The last one has the result of [`match_request`](Self::match_request).
     pub fn match_in_steps<'a>(&'a self, request: &'a Request) -> impl Iterator<Item = Option<Matched>> + Send + 'a {
-        let (domain, count) = (self.domains.get(request.domain.as_str()), request.descriptors.len());
-        let (mut matched, mut next, mut is_done) = (Matched::default(), 0, false);
+        let domain = self.domains.get(request.domain.as_str());
+        let count = request.descriptors.len();
+        let mut matched = Matched::default();
+        let mut next = 0;
+        let mut is_done = false;
         let mut is_displaced = false;
         if let Some(domain) = domain {
             domain.begin(&mut matched);

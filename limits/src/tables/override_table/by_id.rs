@@ -68,8 +68,8 @@ impl EntriesById {
     pub fn set(&mut self, id: OverrideId, entry: Option<&PreparedEntry>) {
         let page = self.0.get(&(id.0 / PAGE_IDS)).cloned().unwrap_or_default();
         let (bit, position) = page.place(id);
-        let (before, after) =
-            (&page.entries[..position], &page.entries[position + usize::from(page.present & bit != 0)..]);
+        let before = &page.entries[..position];
+        let after = &page.entries[position + usize::from(page.present & bit != 0)..];
         let present = if entry.is_some() { page.present | bit } else { page.present & !bit };
         let entries = before.iter().chain(entry).chain(after).cloned().collect();
         _ = if present == 0 {

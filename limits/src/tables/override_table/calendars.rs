@@ -25,7 +25,8 @@ impl Calendars {
     /// Whether an override gives this limit another calendar. Reads at most four keys, because only three can agree.
     pub fn vary(&self, policy: PolicyKey, limit: &Limit) -> bool {
         let Some(calendar) = limit.calendar.as_ref().filter(|_| !self.0.is_empty()) else { return false };
-        let (name, own_zone) = (digest(limit.name.as_bytes()), digest(calendar.time_zone.as_bytes()));
+        let name = digest(limit.name.as_bytes());
+        let own_zone = digest(calendar.time_zone.as_bytes());
         let mut keys = self.0.range((policy, name, None, None)..=(policy, name, Some(u64::MAX), Some(u8::MAX)));
         keys.any(|((.., zone, day), _)| {
             zone.is_some_and(|zone| zone != own_zone) || day.is_some_and(|day| day != calendar.starts_on)

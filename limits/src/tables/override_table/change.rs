@@ -73,7 +73,8 @@ impl OverrideTable {
         moment: Moment<'_>,
     ) -> Result<(), OverrideRefusal> {
         self.last_id += u64::from(id.is_none());
-        let (id, revision) = (id.unwrap_or(OverrideId(self.last_id)), self.revision);
+        let id = id.unwrap_or(OverrideId(self.last_id));
+        let revision = self.revision;
         let is_expired = definition.expires_at.is_some_and(|at| Some(at) <= moment.date);
         let written_at = if moment.level.remembers_former_plans() { moment.reached } else { 0 };
         let metadata = Metadata { id, revision, owner, is_expired, lead: self.index.lead_list(definition), written_at };
@@ -116,13 +117,15 @@ impl OverrideTable {
         definition: &QuotaOverride,
         is_added: bool,
     ) -> Result<(), OverrideRefusal> {
-        let (PolicyName { namespace, .. }, id) = (&definition.name, metadata.id);
+        let PolicyName { namespace, .. } = &definition.name;
+        let id = metadata.id;
         let policy = PolicyKey::of(namespace, &definition.policy);
         let change = |sum: &mut u64, by: u64| *sum = if is_added { sum.wrapping_add(by) } else { sum.wrapping_sub(by) };
         self.entries.set(id, is_added.then(|| PreparedEntry::new((entry, metadata), definition)).as_ref());
         set_member(&mut self.names, EntryByName(entry.clone()), is_added);
 
-        let (mut result, indexed_before) = (Ok(()), self.index.bytes() + self.facts.bytes());
+        let mut result = Ok(());
+        let indexed_before = self.index.bytes() + self.facts.bytes();
         if !metadata.is_expired {
             result = self.index.index((policy, id, metadata.lead), definition, is_added);
             self.facts.index(policy, definition, is_added);
@@ -133,7 +136,8 @@ impl OverrideTable {
             + ENTRY_BYTES
             + entry.encoded().len() as u64
             + definition.expires_at.map_or(0, |_| EXPIRY_BYTES);
-        let (own, revision) = (digest(entry.encoded()), self.revision);
+        let own = digest(entry.encoded());
+        let revision = self.revision;
         change(&mut self.sum, digest(&codec::encode(&(metadata, own))) ^ metadata.lead.map_or(0, |at| !(at as u64)));
         change(&mut self.sum, metadata.written_at);
         change(&mut self.size.count, 1);

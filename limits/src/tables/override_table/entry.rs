@@ -89,7 +89,8 @@ impl PreparedEntry {
 
     /// `None` unless all its conditions hold.
     pub fn specificity(&self, entries: &[KeyValue], level: Level) -> Option<Specificity> {
-        let (conditions, (_, priority)) = (self.entry.0.get(self.limits_range().end..)?, self.expiry_and_priority());
+        let conditions = self.entry.0.get(self.limits_range().end..)?;
+        let (_, priority) = self.expiry_and_priority();
         Specificity::of_encoded(conditions, priority, entries, level)
     }
 }

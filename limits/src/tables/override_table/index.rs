@@ -84,7 +84,8 @@ impl MatchIndex {
             return None;
         }
         let policy = PolicyKey::of(&definition.name.namespace, &definition.policy);
-        let (mut best, mut fewest) = (None, ALIKE_MAX + 1);
+        let mut best = None;
+        let mut fewest = ALIKE_MAX + 1;
         for (position, _) in longest_first(conditions).into_iter().filter(|(_, list)| list.len() > 1) {
             let mut most = 0;
             for parts in combinations(conditions, Some(position)) {
@@ -179,7 +180,8 @@ impl MatchIndex {
 
     /// The overrides that share a place in the index with this one, as those with the same conditions do.
     pub fn alike(&self, definition: &QuotaOverride) -> impl Iterator<Item = OverrideId> {
-        let (policy, conditions) = (PolicyKey::of(&definition.name.namespace, &definition.policy), &definition.matches);
+        let policy = PolicyKey::of(&definition.name.namespace, &definition.policy);
+        let conditions = &definition.matches;
         // Which lists of the others are indexed depends on when they were written.
         let lists = (0..conditions.len()).filter(|at| list_length(&conditions[*at].value) > 1);
         let first = |lead| Some(hash_of_parts(policy, combinations(conditions, lead).first()?));
@@ -283,7 +285,8 @@ fn hash_of(policy: PolicyKey, shape: &IndexShape, entries: &[KeyValue]) -> Optio
     let mut hasher = hasher(policy);
     for (key, cut) in shape.iter() {
         let value = value_of(entries, key)?;
-        let (bytes, network) = (value.as_bytes(), &mut Vec::new());
+        let bytes = value.as_bytes();
+        let network = &mut Vec::new();
         let part = match *cut {
             ValueCut::Whole => bytes,
             ValueCut::Prefix(length) => bytes.get(..length)?,

@@ -88,7 +88,8 @@ impl OverrideTable {
     }
 
     fn stored(&self, entry: &OverrideEntry) -> Option<StoredOverride> {
-        let (definition, Metadata { owner, revision, is_expired, .. }) = (entry.definition()?, entry.metadata()?);
+        let definition = entry.definition()?;
+        let Metadata { owner, revision, is_expired, .. } = entry.metadata()?;
         let is_expired = is_expired || self.is_expiring(definition.expires_at);
         Some(StoredOverride { definition, owner, revision, is_expired })
     }

@@ -150,7 +150,8 @@ mod tests {
     #[test]
     fn older_and_newer_rules_each_have_their_own_limits() {
         for is_newest_first in [false, true] {
-            let (mut world, mut versions) = (world(), Vec::new());
+            let mut world = world();
+            let mut versions = Vec::new();
             world.put_overrides(vec![quota_override("a", "p", 5)]);
             versions.push((world.machine.rules(), (5, 60)));
             world.put_overrides(vec![quota_override("a", "p", 6)]);
@@ -171,9 +172,11 @@ mod tests {
 
     #[test]
     fn overrides_beyond_the_cache_decide_by_their_own_limits() {
-        let (mut world, all) = (world(), 0..u64::from(5 * RANGE_SLOTS));
+        let mut world = world();
+        let all = 0..u64::from(5 * RANGE_SLOTS);
         world.put_overrides(all.clone().map(|hits| quota_override(&hits.to_string(), "p", hits)).collect());
-        let (rules, mut cached) = (world.machine.rules(), 0);
+        let rules = world.machine.rules();
+        let mut cached = 0;
         for hits in all {
             let limits = limits(&rules, &hits.to_string());
             assert_eq!((limits[0].limit, world.remaining(&hits.to_string())), (hits, hits));

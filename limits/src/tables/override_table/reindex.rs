@@ -13,7 +13,8 @@ impl OverrideTable {
             return;
         }
         self.index.chooses_lists = true;
-        let (entries, policies) = (self.entries.clone(), self.policies.clone());
+        let entries = self.entries.clone();
+        let policies = self.policies.clone();
         for entry in entries.iter() {
             if let Some(moved) = self.with_lead_list(entry) {
                 *self = moved;
@@ -23,7 +24,8 @@ impl OverrideTable {
     }
 
     fn with_lead_list(&self, entry: &OverrideEntry) -> Option<Self> {
-        let (metadata, definition) = (entry.metadata().filter(|it| !it.is_expired)?, entry.definition()?);
+        let metadata = entry.metadata().filter(|it| !it.is_expired)?;
+        let definition = entry.definition()?;
         // Most overrides have nothing to choose.
         self.index.lead_list(&definition)?;
         let mut table = self.clone();

@@ -59,7 +59,8 @@ fn client_keeps_what_it_has_used_when_its_limit_is_raised_and_lowered() {
 fn write_outdates_only_matches_of_its_own_policy_and_those_only_once() {
     let mut world = world(Algorithm::FixedWindow);
     world.put(Policy { count_by: vec!["user".to_owned()], ..policy("q") });
-    let (mut own, other) = (world.command(&client("b", 1)), world.command(&request(1, &[&[("user", "a")]])));
+    let mut own = world.command(&client("b", 1));
+    let other = world.command(&request(1, &[&[("user", "a")]]));
     world.put_overrides(vec![quota_override("a", "p", 100)]);
     let outcomes = world.send(vec![own.clone(), other]);
     assert!(matches!(outcomes[..], [Outcome::OverridesChanged { revision: 1 }, Outcome::Decided(_)]), "{outcomes:?}");
@@ -205,7 +206,8 @@ fn older_cluster_and_other_owner_are_refused() {
     let mut older = World::new(Vec::new());
     older.raise(RESERVATIONS);
     assert_eq!(refusal(&mut older, vec![quota_override("a", "p", 1)]), OverrideRefusal::NotYet);
-    let (mut world, put) = (world(Algorithm::FixedWindow), vec![quota_override("b", "p", 1)]);
+    let mut world = world(Algorithm::FixedWindow);
+    let put = vec![quota_override("b", "p", 1)];
     world.change_overrides(OverrideChange { owner: Owner::Files, put, delete: Vec::new() });
     let both = vec![quota_override("a", "p", 1), quota_override("b", "p", 2)];
     assert_eq!(refusal(&mut world, both), OverrideRefusal::OwnedBy(policy_name("b"), Owner::Files));
@@ -216,7 +218,8 @@ fn list_is_sorted_and_filtered_and_digests_follow_the_definitions() {
     let mut world = world(Algorithm::FixedWindow);
     let all = [("b", "p"), ("aa", "p"), ("c", "q"), ("d", "p")].map(|(name, policy)| quota_override(name, policy, 1));
     world.put_overrides(all.to_vec());
-    let (rules, after) = (world.machine.rules(), policy_name("aa"));
+    let rules = world.machine.rules();
+    let after = policy_name("aa");
     let names = |filter| rules.overrides().list(&filter).map(|it| it.definition.name.name).collect::<Vec<_>>();
     assert_eq!(names(OverrideFilter::default()), ["aa", "b", "c", "d"]);
     assert_eq!(names(OverrideFilter { policy: Some("p"), after: Some(&after), ..Default::default() }), ["b", "d"]);

@@ -19,7 +19,8 @@ impl PolicyTable {
     /// Opens and retires the books of the policies that the last change has written.
     pub fn record_books(&mut self, before: &Self, time: &EditTime) {
         for (id, row) in self.rows.iter_mut().filter(|(_, row)| row.revision > before.revision) {
-            let (before, policy) = (before.rows.get(id), &row.policy);
+            let before = before.rows.get(id);
+            let policy = &row.policy;
             // The change that drops `accounts` by mistake may drop `keepUseFor` with it.
             let keep_ns = policy.options.keep_use_ns.unwrap_or_else(|| before.unwrap_or(row).keep_books_ns());
             row.books = before.map_or(&row.books, |before| &before.books).after(policy, row.revision, keep_ns, time);
@@ -29,7 +30,8 @@ impl PolicyTable {
     /// See [`Books::raise`].
     pub fn raise_books(&mut self, time: &EditTime) {
         for (id, row) in &mut self.rows {
-            let (row_ends, keep_ns) = (self.kept.until.get_mut(id), row.keep_books_ns());
+            let row_ends = self.kept.until.get_mut(id);
+            let keep_ns = row.keep_books_ns();
             row.books.raise(row_ends.as_deref().copied(), self.revision + 1, keep_ns, time);
             if let Some((row_ends, last_end)) = row_ends.zip(row.books.last_end()) {
                 *row_ends = last_end.max(*row_ends);

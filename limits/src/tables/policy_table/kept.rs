@@ -74,7 +74,8 @@ impl PolicyTable {
     /// The maxima are those of the policies in force, so that all of them can be deleted together. The namespace that keeps
     /// the most gives way, with the use that would end first. So no namespace can push out the use of a smaller one.
     pub(super) fn bound_kept(&mut self, (count_max, bytes_max): (usize, u64)) {
-        let (mut count, mut bytes) = (self.kept.until.len(), self.kept_rows().map(|(_, row)| row.bytes).sum::<u64>());
+        let mut count = self.kept.until.len();
+        let mut bytes = self.kept_rows().map(|(_, row)| row.bytes).sum::<u64>();
         if count <= count_max && bytes <= bytes_max {
             return;
         }

@@ -105,7 +105,8 @@ impl IdQueue {
 
     /// Another bucket must remain.
     fn remove_bucket(&mut self) {
-        let (moved, last) = (self.buckets.pop_back().unwrap_or_default(), self.buckets.len());
+        let moved = self.buckets.pop_back().unwrap_or_default();
+        let last = self.buckets.len();
         let slots = &mut self.buckets[last - (1 << last.ilog2())];
         *slots = slots.iter().chain(moved.iter()).copied().collect();
     }
@@ -153,8 +154,8 @@ mod tests {
     #[test]
     fn index_agrees_with_a_search_while_it_grows_and_shrinks_and_its_serials_wrap() {
         let start = u32::MAX - 1000;
-        let (mut queue, mut all) =
-            (IdQueue { first_serial: start, next_serial: start, ..IdQueue::default() }, VecDeque::new());
+        let mut queue = IdQueue { first_serial: start, next_serial: start, ..IdQueue::default() };
+        let mut all = VecDeque::new();
         let compare = |queue: &IdQueue, all: &VecDeque<ReportId>, id: u64| {
             assert_eq!((queue.len(), queue.oldest()), (all.len(), all.front().copied()));
             assert!(queue.with_id(id).eq(all.iter().copied().filter(|report| report.id == id)));
@@ -164,7 +165,8 @@ mod tests {
             all.push_back(report(second));
             compare(&queue, &all, report(second / 2).id);
         }
-        let (copy, bytes) = (queue.clone(), codec::encode(&all));
+        let copy = queue.clone();
+        let bytes = codec::encode(&all);
         for second in 0..2001 {
             queue.drop_oldest();
             all.pop_front();

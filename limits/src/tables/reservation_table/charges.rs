@@ -37,7 +37,8 @@ impl ChargeIndex {
     /// Adds the charges of a reservation, or removes them.
     pub(super) fn index(&mut self, id: ReservationId, reservation: &Reservation, is_added: bool) {
         for charge in reservation.charges.iter() {
-            let (counter, total) = (charge.counter, charge.total(charge.hits));
+            let counter = charge.counter;
+            let total = charge.total(charge.hits);
             if let Some(period) = charge.period() {
                 self.open.index((counter, period), charge.stint(), total, is_added);
                 if charge.algorithm == Algorithm::CalendarWindow {

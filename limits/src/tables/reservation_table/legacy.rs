@@ -44,7 +44,8 @@ pub fn renew(table: &mut ReservationTable, id: ReservationId, end: ClusterTime, 
 
 /// Forgets what is due. Returns the reservations whose hits must be given back, some of which may be forgotten by then.
 pub fn advance(table: &mut ReservationTable, now: ClusterTime) -> Vec<ReservationId> {
-    let (mut refunds, mut refunded) = (Vec::new(), 0);
+    let mut refunds = Vec::new();
+    let mut refunded = 0;
     for _ in 0..DUE_MAX {
         let due = table.due.get_min().copied().filter(|(due, _)| *due <= now);
         let expiry =

@@ -105,7 +105,8 @@ impl Owners {
 
     /// How many reservations an owner holds and has lost, and a time that all of those it holds have left.
     pub fn status(&self, owner: &OwnerKey, now: ClusterTime) -> OwnerStatus {
-        let (totals, renewal) = (self.totals.get(owner).copied().unwrap_or_default(), self.renewals.get(owner));
+        let totals = self.totals.get(owner).copied().unwrap_or_default();
+        let renewal = self.renewals.get(owner);
         let in_force_at = renewal.map_or(now, |renewal| renewal.since);
         // There are some only until the next entry has applied their expiry.
         let late = self.open(owner).take_while(|(end, _)| *end <= in_force_at).count();
@@ -116,7 +117,8 @@ impl Owners {
             deadlines.next().map_or(ClusterTime::NEVER, |((_, deadline), _)| *deadline).min(now.after(shortest));
         let renewed = renewal.filter(|renewal| renewal.at == now).map(|renewal| renewal.until.min(latest));
         let left_ns = first_end.map_or(0, |end| end.max(renewed.unwrap_or(end)).0.saturating_sub(now.0));
-        let (held, lost) = (totals.open - late as u64, totals.expired + late as u64);
+        let held = totals.open - late as u64;
+        let lost = totals.expired + late as u64;
         OwnerStatus { held, lost, left_ns, ..OwnerStatus::default() }
     }
 }

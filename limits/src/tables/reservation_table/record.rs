@@ -242,7 +242,9 @@ impl ReservedCharge {
 
     /// The limit by which it was charged.
     pub fn own_limit(&self) -> Limit {
-        let (name, algorithm, window_ns) = (self.limit.to_string(), self.algorithm, self.window_ns);
+        let name = self.limit.to_string();
+        let algorithm = self.algorithm;
+        let window_ns = self.window_ns;
         Limit {
             name,
             algorithm,

@@ -67,8 +67,9 @@ impl ReservationTable {
         if !stored.records.is_sorted_by(|one, next| one.0 < next.0) {
             return Err("answers out of order");
         }
-        let (mut table, mut summaries, mut labels) =
-            (Self::default(), added.summaries.into_iter(), added.labels.into_iter());
+        let mut table = Self::default();
+        let mut summaries = added.summaries.into_iter();
+        let mut labels = added.labels.into_iter();
         for (id, reservation) in stored.reservations {
             let mut reservation = Reservation { summary: summaries.next(), ..Arc::unwrap_or_clone(reservation) };
             if let Some((deadline, of_charges)) = spendings.remove(&id) {
@@ -103,7 +104,8 @@ mod tests {
         let key = Some(RequestKey { id: 1, fingerprint: 0 });
         world.attempt(Attempt { key, reserve: Some(ten_seconds(1)), ..world.attempt_of("a", 1) });
         let table = &world.machine.state.reservations;
-        let (mut reservations, mut records) = (table.to_stored(), table.to_stored());
+        let mut reservations = table.to_stored();
+        let mut records = table.to_stored();
         reservations.reservations.extend_from_within(..);
         records.records.extend_from_within(..);
         let refusal = |stored| ReservationTable::from_stored(stored, table.additions(), table.spendings()).err();

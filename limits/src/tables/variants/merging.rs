@@ -44,7 +44,8 @@ impl Variants {
             // From the later start, both windows are still open by their own lengths.
             value.words.0[0] = one.value.words.0[0].max(other.value.words.0[0]);
         }
-        let (own_end, refunds_from) = (one.own_end.max(other.own_end), one.refunds_from.max(other.refunds_from));
+        let own_end = one.own_end.max(other.own_end);
+        let refunds_from = one.refunds_from.max(other.refunds_from);
         Some(Variant { limit, is_overridden: true, own_end, refunds_from, value })
     }
 }

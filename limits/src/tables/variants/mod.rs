@@ -159,7 +159,9 @@ impl Variants {
 
     /// Charges the hits of a request that has these limits, even beyond them. Returns the fewest hits that one of them added.
     pub fn charge(&mut self, limits: &[Applied], hits: u64) -> u64 {
-        let (now, own, mut fewest) = (self.now, self.open(limits), hits);
+        let now = self.now;
+        let own = self.open(limits);
+        let mut fewest = hits;
         let (owned, others) = self.list.split_at_mut(own);
         for variant in owned {
             fewest = fewest.min(variant.add(hits, now));

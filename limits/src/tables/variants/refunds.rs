@@ -27,7 +27,8 @@ impl Variants {
         let seeing: Vec<Applied> = limits.iter().filter(|it| self.source(&it.limit).is_some()).cloned().collect();
         self.open(&seeing);
         for variant in &mut self.list {
-            let (value, limit) = (&variant.value, &variant.limit);
+            let value = &variant.value;
+            let limit = &variant.limit;
             let refunded = match variant.kept(site, now) {
                 0 => algorithm::evaluate(Some(value), now, limit, 0_i64.saturating_sub_unsigned(hits)).charged,
                 kept => Some(algorithm::refund(value, now, limit, hits, kept)),
@@ -51,12 +52,15 @@ impl Variants {
     /// Gives back what still counts, both by the terms of the charge and by those of each variant. Returns the most hits that a
     /// variant got back.
     pub fn give_back(&mut self, site: &CounterSite<'_>, refund: &Refund) -> u64 {
-        let (now, &Refund { hits, charged_at, latest_window_start, .. }) = (self.now, refund);
+        let now = self.now;
+        let &Refund { hits, charged_at, latest_window_start, .. } = refund;
         let edits: Vec<&Edit> = site.row.edits.of(site.plain).filter(|edit| edit.revision > refund.revision).collect();
         let was_plain = site.plain_at(refund.revision, charged_at).terms() == refund.applied.limit.terms();
         let mut most = 0;
         for variant in self.list.iter_mut().filter(|variant| variant.refunds_from <= charged_at) {
-            let (value, limit, is_plain) = (&variant.value, &variant.limit, variant.has_terms_of(site.plain));
+            let value = &variant.value;
+            let limit = &variant.limit;
+            let is_plain = variant.has_terms_of(site.plain);
             let (after, refunded) = if variant.has_terms_of(&refund.applied.limit)
                 && (edits.is_empty() || refund.applied.is_overridden)
             {
@@ -102,13 +106,15 @@ impl Variant {
 /// [units](token_bucket::units) of `variant`.
 fn still_counting(refund: &Refund, (edits, limit): (&[&Edit], &Limit), variant: &Limit, now: ClusterTime) -> u128 {
     let spans = edits.iter().map(|edit| (edit.at, &edit.before)).chain([(now, limit)]);
-    let (mut units, mut from) = (token_bucket::units(refund.hits, variant), refund.charged_at);
+    let mut units = token_bucket::units(refund.hits, variant);
+    let mut from = refund.charged_at;
     for (until, limit) in spans {
         match limit.algorithm {
             Algorithm::SlidingWindow if until >= refund.charged_at.after(limit.window_ns) => return 0,
             Algorithm::TokenBucket => {
                 let refilled = u128::from(until.0.saturating_sub(from.0)) * u128::from(limit.limit);
-                let (own_hit, hit) = (token_bucket::units(1, limit), token_bucket::units(1, variant));
+                let own_hit = token_bucket::units(1, limit);
+                let hit = token_bucket::units(1, variant);
                 // Beyond its largest debt the charge was forgiven, so the counter may have ended and hold only later hits.
                 let is_blocked = limit.burst == 0 && until < from.after(limit.window_ns);
                 if refilled >= token_bucket::units(limit.burst, limit).saturating_mul(2) && !is_blocked {

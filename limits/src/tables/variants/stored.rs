@@ -102,7 +102,8 @@ impl<'a> CounterSite<'a> {
         variants.drop_if_expired();
         variants.bound();
         variants.list.sort_by_key(|variant| std::cmp::Reverse(variant.own_end));
-        let (now, label) = (variants.now, Label::of(&self.plain.name, self.plain.algorithm));
+        let now = variants.now;
+        let label = Label::of(&self.plain.name, self.plain.algorithm);
         match variants.list.as_slice() {
             [only] if self.needs_no_extension(only, now) => (only.value.clone(), label.overridden(only.is_overridden)),
             _ => {
@@ -146,8 +147,8 @@ fn instant(value: &CounterValue) -> ClusterTime {
 impl Variants {
     /// The variants of a stored counter, after the edits that it has not seen.
     fn read(value: CounterValue, label: Label, (row, plain): (&PolicyRow, &Limit), now: ClusterTime) -> Self {
-        let (CounterWords([at, revision, _]), is_extended) =
-            (value.words, matches!(value.layout, CounterLayout::Variants(_)));
+        let CounterWords([at, revision, _]) = value.words;
+        let is_extended = matches!(value.layout, CounterLayout::Variants(_));
         let edits =
             row.edits.of(plain).filter(|edit| if is_extended { edit.revision > revision } else { edit.at.0 >= at });
         let list = if let CounterLayout::Variants(bytes) = &value.layout {
@@ -222,7 +223,8 @@ impl Variants {
 
 /// Whether the counter of a window or bucket can be dropped: every request would find it unused.
 pub(crate) fn has_expired(shard: &CounterShard, counter: &Counter, row: &PolicyRow, now: ClusterTime) -> bool {
-    let (CounterWords([at, revision, _]), label) = (counter.words(), counter.label());
+    let CounterWords([at, revision, _]) = counter.words();
+    let label = counter.label();
     let is_extended = counter.kind() == CounterKind::Variants;
     if is_extended && !row.edits.has_any_after(revision) {
         return at <= now.0;

@@ -89,7 +89,8 @@ mod tests {
         let all = ConnectionLimiter::new(5, usize::MAX);
         let fill =
             |part: &Arc<ConnectionLimiter>| -> Vec<_> { (0..9).filter_map(|_| part.take([0; 4].into())).collect() };
-        let (one, other) = (all.part(4, 4), all.part(4, 4));
+        let one = all.part(4, 4);
+        let other = all.part(4, 4);
         let first = fill(&one);
         assert_eq!((first.len(), fill(&other).len()), (4, 1));
         drop(first);

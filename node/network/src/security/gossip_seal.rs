@@ -166,7 +166,9 @@ impl Seal {
         let open = |key: &Key| Some((key.id, key.cipher.decrypt(&nonce, Payload { msg: sealed, aad: &HEAD }).ok()?));
         let (key, content) = keys.keys.iter().flatten().find_map(open).ok_or(SealError::Unsealed)?;
         let mut content = Bytes::from(content);
-        let (node, boot, number) = (content.get_u64(), content.get_u64(), content.get_u64());
+        let node = content.get_u64();
+        let boot = content.get_u64();
+        let number = content.get_u64();
         if self.senders.len() >= SENDERS_MAX && !self.senders.contains_key(&(key, node)) {
             // Whoever is still there is noted again with its next packet.
             self.senders.clear();
@@ -192,9 +194,12 @@ mod tests {
 
     #[test]
     fn sealed_packet_is_opened_once_and_only_with_the_key() {
-        let (key, other) = (new_gossip_key(), new_gossip_key());
-        let (mine, both) = (keys(&[&key]), keys(&[&other, &key]));
-        let (mut sender, mut receiver) = (Seal::new(1, 1), Seal::new(2, 1));
+        let key = new_gossip_key();
+        let other = new_gossip_key();
+        let mine = keys(&[&key]);
+        let both = keys(&[&other, &key]);
+        let mut sender = Seal::new(1, 1);
+        let mut receiver = Seal::new(2, 1);
         let sealed = sender.seal(&mine, &packet());
         assert_eq!(sealed.len(), packet().len() + SEAL_BYTES);
         assert!(!sealed.windows(6).any(|part| part == b"gossip"));

@@ -36,7 +36,8 @@ pub fn watch<T: Send + Sync + 'static>(
     let (sender, receiver) = watch::channel(Arc::new(value));
     tokio::spawn(async move {
         let mut files = (folder, names, parse);
-        let (mut logged, mut seen) = (None, known.clone());
+        let mut logged = None;
+        let mut seen = known.clone();
         loop {
             tokio::select! {
                 () = sender.closed() => return,

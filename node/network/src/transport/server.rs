@@ -178,7 +178,8 @@ async fn read(
     let permits = Arc::new(Semaphore::new(FRAMES_MAX));
     while let Some((call, frame)) = frames.next().await? {
         let permit = Arc::clone(&permits).acquire_owned().await.map_err(io::Error::other)?;
-        let (service, answers) = (Arc::clone(&service), answers.clone());
+        let service = Arc::clone(&service);
+        let answers = answers.clone();
         let mut answering = Box::pin(async move {
             let answer = service.handle(frame).await;
             // The connection may be closed.

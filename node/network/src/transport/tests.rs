@@ -325,7 +325,8 @@ fn batch_is_read_in_pieces_of_any_size() {
     let complete = make().copy_to_bytes(make().remaining());
     assert_eq!(complete.len(), 5 * 12 + 50_015);
     for step in [1, 7, 12_345] {
-        let (mut batch, mut received) = (make(), Vec::new());
+        let mut batch = make();
+        let mut received = Vec::new();
         while batch.has_remaining() {
             let mut slices = [io::IoSlice::new(&[]); 2];
             let filled = batch.chunks_vectored(&mut slices);

@@ -20,7 +20,8 @@ pub(super) struct Linux;
 
 impl Os for Linux {
     fn suspended(&self) -> Duration {
-        let (awake, all) = (clock_gettime(ClockId::Monotonic), clock_gettime(ClockId::Boottime));
+        let awake = clock_gettime(ClockId::Monotonic);
+        let all = clock_gettime(ClockId::Boottime);
         let nanos = (all.tv_sec - awake.tv_sec) * 1_000_000_000 + all.tv_nsec - awake.tv_nsec;
         Duration::from_nanos(u64::try_from(nanos).unwrap_or_default())
     }

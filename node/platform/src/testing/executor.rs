@@ -97,7 +97,8 @@ impl Executor {
 
     pub fn block_on<T>(self: &Rc<Self>, future: impl Future<Output = T>) -> T {
         let _entered = self.enter();
-        let (mut future, waker) = (pin!(future), self.queue_new_task());
+        let mut future = pin!(future);
+        let waker = self.queue_new_task();
         let mut polls = 0;
         loop {
             let Some(id) = self.ready.lock().pop_front() else {

@@ -89,7 +89,8 @@ impl Future for Sleep {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let (executor, (deadline, _)) = (Executor::current(), self.0);
+        let executor = Executor::current();
+        let (deadline, _) = self.0;
         if executor.now.get() >= deadline {
             return Poll::Ready(());
         }

@@ -36,7 +36,8 @@ impl<P: Platform> Limiter<P> {
     /// # Errors
     /// As [`rules_with_accounts`](Self::rules_with_accounts).
     pub async fn catch_up_accounts(&self, deadline: Duration) -> Result<(), UnavailableReason> {
-        let (until, rules) = (P::now() + deadline, self.rules_with_accounts(deadline).await?);
+        let until = P::now() + deadline;
+        let rules = self.rules_with_accounts(deadline).await?;
         // Periods end on whole minutes.
         let minute = |date: Option<Date>| date.map(|date| date.seconds() / 60);
         if minute(self.consensus.state().read(StateMachine::last_date))

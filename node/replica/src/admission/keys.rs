@@ -32,7 +32,8 @@ impl<P: Platform> Limiter<P> {
         operations: &[KeyOperation],
         deadline: Duration,
     ) -> Result<Vec<KeyReply>, UnavailableReason> {
-        let (until, unexpected) = (P::now() + deadline, &self.courier.unexpected);
+        let until = P::now() + deadline;
+        let unexpected = &self.courier.unexpected;
         if operations.len() > KEY_OPERATIONS_MAX {
             return Err(unexpected.note("for too many keys", &operations.len()));
         }

@@ -118,7 +118,8 @@ impl<P: Platform> Limiter<P> {
         if ttl_ns <= UNCONFIRMED_NS {
             return;
         }
-        let (state, commits) = (Arc::clone(self.consensus.state()), Arc::clone(&self.commits));
+        let state = Arc::clone(self.consensus.state());
+        let commits = Arc::clone(&self.commits);
         P::spawn(async move {
             P::sleep(after).await;
             if state.read(|machine| machine.is_lock_held(&lock, &owner, token)) {

@@ -61,7 +61,8 @@ impl<P: Platform> Limiter<P> {
 
     /// Without a date, the leader answers but decides no calendar limit.
     fn watch_date(&self) -> impl Future<Output = ()> + Send + use<P> {
-        let (consensus, dateless) = (self.consensus.clone(), Arc::clone(&self.dateless));
+        let consensus = self.consensus.clone();
+        let dateless = Arc::clone(&self.dateless);
         async move {
             let mut rules = consensus.state().rules();
             loop {
@@ -75,7 +76,8 @@ impl<P: Platform> Limiter<P> {
     }
 
     fn probe_during_silences(&self) -> impl Future<Output = ()> + Send + use<P> {
-        let (courier, commits) = (Arc::clone(&self.courier), Arc::clone(&self.commits));
+        let courier = Arc::clone(&self.courier);
+        let commits = Arc::clone(&self.commits);
         let state = Arc::clone(self.consensus.state());
         async move {
             loop {

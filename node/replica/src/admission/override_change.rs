@@ -161,7 +161,8 @@ impl<P: Platform> Limiter<P> {
 }
 
 fn differences(rules: &Rules, owner: Owner, mut wanted: Vec<QuotaOverride>, prune: bool) -> OverrideChange {
-    let (table, names) = (rules.overrides(), wanted.iter().map(|it| &it.name).collect::<BTreeSet<_>>());
+    let table = rules.overrides();
+    let names = wanted.iter().map(|it| &it.name).collect::<BTreeSet<_>>();
     let own = prune.then(|| table.list(&OverrideFilter { owner: Some(owner), ..OverrideFilter::default() }));
     let delete = own.into_iter().flatten().map(|it| it.definition.name).filter(|it| !names.contains(it)).collect();
     wanted.retain(|it| table.find(&it.name).is_none_or(|stored| stored.owner != owner || stored.definition != *it));

@@ -113,7 +113,9 @@ impl<P: Platform> Limiter<P> {
 
 /// Objects in pieces of about 256 KiB, each of at least one object.
 pub(super) fn pieces<T>(objects: Vec<T>, encoded_bytes: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
-    let (mut pieces, mut piece, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut pieces = Vec::new();
+    let mut piece = Vec::new();
+    let mut bytes = 0;
     for object in objects {
         let size = encoded_bytes(&object);
         if bytes + size > BATCH_BYTES_TARGET && !piece.is_empty() {

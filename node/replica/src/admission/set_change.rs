@@ -50,7 +50,8 @@ impl<P: Platform> Limiter<P> {
         bindings: BindingChange,
         deadline: Duration,
     ) -> Result<Result<PolicyOutcome, SetRefusal>, Unavailable> {
-        let (rules, owner) = (self.current_rules(deadline).await?, overrides.owner);
+        let rules = self.current_rules(deadline).await?;
+        let owner = overrides.owner;
         if !self.commits_sets_whole() || !self.reaches(bindings.feature_level()).await {
             return Err(UnavailableReason::OlderMembers.into());
         }
@@ -66,7 +67,8 @@ impl<P: Platform> Limiter<P> {
         }
         let (is_leased, bytes) = long_work(|| (concerns_leases(&rules, &overrides), bytes_of(&policies, &overrides)));
         let bytes = bytes + long_work(|| checked_bytes(&bindings))?;
-        let (set, until) = (SetId(P::random()), P::now() + deadline + travel_time(bytes));
+        let set = SetId(P::random());
+        let until = P::now() + deadline + travel_time(bytes);
         let pieces = self.stage_set(set, policies, overrides, bindings, until).await?;
         let commit = Command::Staging(StagingCommand::Commit { owner, set, pieces, prune });
         let mut outcomes = self.commits.submit(EncodedCommands::from_iter([commit]), until).await?;
@@ -101,7 +103,8 @@ impl<P: Platform> Limiter<P> {
         bindings: BindingChange,
         until: Instant<P>,
     ) -> Result<u32, UnavailableReason> {
-        let (mut commands, mut count) = (Vec::new(), 0);
+        let mut commands = Vec::new();
+        let mut count = 0;
         long_work(|| {
             for policies in pieces(policies, Policy::encoded_bytes) {
                 commands.push(StagingCommand::Stage { set, piece: count, policies });

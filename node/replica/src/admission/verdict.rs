@@ -344,7 +344,8 @@ impl<'a> Iterator for LimitReports<'a> {
         loop {
             let state = decision.limits.get(self.next_state)?;
             if let Some(labels) = labels {
-                let (own, credit) = (labels.get(self.next_state)?, state.credit_position(self.next_state));
+                let own = labels.get(self.next_state)?;
+                let credit = state.credit_position(self.next_state);
                 let overflow_to = credit.and_then(|at| labels.get(at)).map(|(label, _)| &*label.name);
                 self.next_state += 1;
                 return Some(LimitReport { overflow_to, ..LimitReport::repeated(own, state) });
@@ -358,10 +359,11 @@ impl<'a> Iterator for LimitReports<'a> {
                     None => continue,
                 }
             }
-            let (charge, descriptor) =
-                (matched.charges.get(self.next_charge)?, *matched.descriptors.get(self.next_charge)?);
+            let charge = matched.charges.get(self.next_charge)?;
+            let descriptor = *matched.descriptors.get(self.next_charge)?;
             let (policy, limits) = rules.policy_and_limits(charge).unzip();
-            let (limits, left) = (limits.unwrap_or_default(), 0..charge.counters.len());
+            let limits = limits.unwrap_or_default();
+            let left = 0..charge.counters.len();
             self.current = Some(CurrentCharge { charge, descriptor, policy, limits, left });
             self.next_charge += 1;
         }
@@ -372,8 +374,10 @@ impl<'a> Iterator for LimitReports<'a> {
 impl<'a> CurrentCharge<'a> {
     #[inline(always)]
     fn report(&self, at: usize, state: &LimitState) -> Option<LimitReport<'a>> {
-        let (policy, limit) = (self.policy?, self.limits.get(at)?);
-        let (stated, capacity) = (policy.limits.get(at)?, self.charge.effective_limit(limit).capacity());
+        let policy = self.policy?;
+        let limit = self.limits.get(at)?;
+        let stated = policy.limits.get(at)?;
+        let capacity = self.charge.effective_limit(limit).capacity();
         let window_ns = if limit.algorithm == Algorithm::Concurrency { 0 } else { limit.window_ns };
         Some(LimitReport {
             descriptor: self.descriptor,

@@ -50,7 +50,8 @@ mod tests {
 
     #[test]
     fn age_counts_from_the_date_of_the_state_unless_the_clock_is_behind_that_or_the_file() {
-        let (at, second) = (Date::from_seconds, 1_000_000_000);
+        let at = Date::from_seconds;
+        let second = 1_000_000_000;
         assert_eq!(age_of(Some(at(100)), at(150), at(160)), Some(62 * second));
         assert_eq!(age_of(Some(at(100)), at(100), at(99)), Some(second));
         assert_eq!(age_of(Some(at(100)), at(90), at(97)), None);

@@ -43,7 +43,9 @@ pub(super) fn send_all<'a, E: Send + 'a, F: Future<Output = Result<AppendAnswer,
     appends: BoxStream<'a, Append>,
     transmit: impl Fn(Arc<Append>, Ahead) -> F + Send + 'a,
 ) -> impl Stream<Item = Answered<E>> + Send + 'a {
-    let (sent, answers, again) = (VecDeque::new(), FuturesOrdered::new(), VecDeque::new());
+    let sent = VecDeque::new();
+    let answers = FuturesOrdered::new();
+    let again = VecDeque::new();
     stream::unfold(Some(Pipeline { appends: appends.fuse(), transmit, sent, answers, again }), |pipeline| async move {
         let mut pipeline = pipeline?;
         let answered = poll_fn(|context| pipeline.poll_answer(context)).await?;

@@ -57,7 +57,8 @@ impl<P: Platform> ClockState<P> {
 
 impl<P: Platform> Default for ClusterClock<P> {
     fn default() -> Self {
-        let (stamp, received) = (ClusterTime::default(), P::now());
+        let stamp = ClusterTime::default();
+        let received = P::now();
         Self { state: Mutex::new(ClockState { stamp, received, applied: stamp, made: VecDeque::new() }) }
     }
 }

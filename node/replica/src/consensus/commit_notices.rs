@@ -84,7 +84,8 @@ mod tests {
     #[test]
     fn notice_is_sent_only_if_it_is_the_first_or_needed_and_no_entry_follows() {
         in_virtual_time(async {
-            let ((sender, appends), needed) = (mpsc::unbounded(), Arc::<NeededCommit>::default());
+            let (sender, appends) = mpsc::unbounded();
+            let needed = Arc::<NeededCommit>::default();
             let mut merged = merge::<Virtual>(appends, Arc::clone(&needed), |it| it.records.is_empty()).boxed();
             // Returns the commit index and the number of records of what is sent within a minute.
             let mut sent_after = async |appends: Vec<Append>, needed_index| {

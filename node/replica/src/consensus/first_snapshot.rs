@@ -33,7 +33,8 @@ impl<P: Platform> Consensus<P> {
         mut state: StateMachine,
         me: Member,
     ) -> io::Result<FirstSnapshot> {
-        let (id, at) = (self.link.me(), LogId { index: RESTORED_AT.index + 1, ..RESTORED_AT });
+        let id = self.link.me();
+        let at = LogId { index: RESTORED_AT.index + 1, ..RESTORED_AT };
         let membership = membership_to_raft(vec![BTreeSet::from([id])], BTreeMap::from([(id, me)]))?;
         StoredEntry::of_membership(&membership).apply(&mut state);
         let head = Head::new(Some(at.convert()), &StoredMembership::new(Some(at.convert()), membership));

@@ -181,7 +181,9 @@ impl<P: Platform> LeaderQueue<P> {
     /// Empties the queue for the lifetime of the node.
     pub async fn run(self: Arc<Self>) {
         // The last empty entry: when, and for which awaited time. And when the last other one was proposed.
-        let (mut ticked, mut ticked_for, mut used) = (P::now(), ClusterTime::default(), P::now());
+        let mut ticked = P::now();
+        let mut ticked_for = ClusterTime::default();
+        let mut used = P::now();
         loop {
             // Something changes exactly then.
             let awaited = self.consensus.state().next_due();
@@ -253,7 +255,9 @@ impl<P: Platform> LeaderQueue<P> {
     /// As many parts as fit into one entry, and at least one if any waits.
     fn take(&self) -> (PartPacker, Vec<Reply>, Vec<Span>) {
         let mut queue = self.queue.lock();
-        let (mut packer, mut replies, mut traced) = (PartPacker::default(), Vec::new(), Vec::new());
+        let mut packer = PartPacker::default();
+        let mut replies = Vec::new();
+        let mut traced = Vec::new();
         while let Some(next) = queue.parts.front() {
             // The sender has given up, or has sent the part elsewhere.
             if next.reply.is_closed() {
@@ -282,7 +286,8 @@ impl<P: Platform> LeaderQueue<P> {
         let batch = packer.seal(stamp);
         let in_flight = self.pacer.send(batch.bytes());
         let outcome = self.consensus.propose(leadership, batch, traced).await;
-        let (state, filled) = (Arc::clone(self.consensus.state()), Arc::clone(&self.filled));
+        let state = Arc::clone(self.consensus.state());
+        let filled = Arc::clone(&self.filled);
         // The task ends when the entry is applied or leadership is lost.
         P::spawn(async move {
             let outcomes: Vec<_> = match outcome.await {

@@ -142,7 +142,8 @@ impl<P: Platform> Consensus<P> {
 
     /// Collects the evidence of the voters, and returns whether it makes this node the candidate.
     async fn should_stand(&self, leader: Vote, gives_way: bool, timeout: Duration, pause: Duration) -> bool {
-        let (me, membership) = (self.link.me(), self.view().membership);
+        let me = self.link.me();
+        let membership = self.view().membership;
         let others = &membership.voters() - &BTreeSet::from([me, leader.node]);
         let asked = others.into_iter().map(|id| async move {
             let answer = self.link.call(id, Kind::Evidence, Lane::Control, &[], timeout + pause).await.ok()?;

@@ -53,7 +53,9 @@ pub async fn keep_bounds<P: Platform>(
     written: Arc<AtomicU64>,
     tuning: Tuning,
 ) {
-    let (mut newest, mut purged_behind, mut requested_at) = (None::<Mark>, None::<Mark>, 0);
+    let mut newest = None::<Mark>;
+    let mut purged_behind = None::<Mark>;
+    let mut requested_at = 0;
     loop {
         P::next_round(POLL_INTERVAL).await;
         let view = {

@@ -219,7 +219,8 @@ impl<P: Platform> Consensus<P> {
         let receiver = Arc::new(Receiver::new(Arc::clone(&disk.snapshots), Arc::clone(&disk.volume), reserve));
         // Longer than a healthy leader is ever silent, and well below two election timeouts.
         let silence_max = tuning.election_max * 3 / 2;
-        let (leader_contact, is_quiet) = (Arc::default(), Arc::default());
+        let leader_contact = Arc::default();
+        let is_quiet = Arc::default();
         let roles = roles::watch(&raft);
         P::spawn(heartbeats::send_while_leading(raft.clone(), roles.clone(), Arc::clone(&is_quiet), tuning.heartbeat));
         let early_elections = Arc::default();

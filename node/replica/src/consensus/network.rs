@@ -189,7 +189,8 @@ impl<P: Platform> RaftConnection<P> {
     async fn send_snapshot(&self, vote: RaftVote, image: &Arc<dyn Image>) -> Result<RaftVote, RPCError<Types<P>>> {
         let piece_bytes = self.network.piece_bytes;
         verify(image, piece_bytes).await.map_err(|error| unreadable(&error))?;
-        let (total, crc) = (image.length(), image.checksum());
+        let total = image.length();
+        let crc = image.checksum();
         let mut offset = 0;
         loop {
             let bytes = read_piece(image, offset, piece_bytes).await.map_err(|error| unreadable(&error))?.into();
@@ -224,7 +225,9 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
     where
         S: Stream<Item = AppendEntriesRequest<Types<P>>> + OptionalSend + Unpin + 'static,
     {
-        let (state, is_log, mut was_awaited) = (Arc::clone(&self.network.state), self.lane == Lane::Log, false);
+        let state = Arc::clone(&self.network.state);
+        let is_log = self.lane == Lane::Log;
+        let mut was_awaited = false;
         let may_wait = move |append: &Append| {
             // A client in a queue gets its turn when its own node applies the entry, which may have emptied the queue.
             let is_urgent = std::mem::replace(&mut was_awaited, state.is_awaited()) || was_awaited;
@@ -232,7 +235,8 @@ impl<P: Platform> RaftNetworkV2<Types<P>> for RaftConnection<P> {
         };
         let needed = Arc::clone(&self.network.state.needed_commit);
         let appends = commit_notices::merge::<P>(appends.map(|request| to_append(&request)), needed, may_wait).boxed();
-        let (connection, limit) = (&*self, option.hard_ttl());
+        let connection = &*self;
+        let limit = option.hard_ttl();
         let answers = append_pipeline::send_all(appends, move |append, ahead| connection.append(append, ahead, limit));
         let results = answers.map(|answered| answered.and_then(|(append, answer)| to_result(&append, answer)));
         Box::pin(std::future::ready(Ok(results.boxed())))

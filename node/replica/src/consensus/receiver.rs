@@ -53,7 +53,8 @@ pub enum Received {
 
 impl<P: Platform> Receiver<P> {
     pub fn new(store: Arc<dyn SnapshotStore>, space: Arc<dyn Volume>, reserve: u64) -> Self {
-        let (incoming, logged_refusal) = (Mutex::default(), parking_lot::Mutex::default());
+        let incoming = Mutex::default();
+        let logged_refusal = parking_lot::Mutex::default();
         Self { store, space, reserve, incoming, logged_refusal, failure: SetOnce::new() }
     }
 

@@ -14,7 +14,8 @@ use super::types::Types;
 pub type RoleChanges<P> = WatchReceiverOf<Types<P>, ()>;
 
 pub fn watch<P: Platform>(raft: &RaftOf<P>) -> RoleChanges<P> {
-    let (mut server, (sender, changes)) = (raft.server_metrics(), Types::<P>::watch_channel(()));
+    let mut server = raft.server_metrics();
+    let (sender, changes) = Types::<P>::watch_channel(());
     P::spawn(async move {
         let mut known = None;
         loop {

@@ -239,7 +239,9 @@ impl State {
         if !Arc::ptr_eq(&self.runs.load(), machine.runs()) {
             self.runs.store(Arc::clone(machine.runs()));
         }
-        let (rules, level, now) = (machine.rules(), machine.feature_level(), machine.now().0);
+        let rules = machine.rules();
+        let level = machine.feature_level();
+        let now = machine.now().0;
         let leaving = machine.members().leaving().len();
         drop(machine);
         let has_changes = !changes.is_empty();

@@ -62,7 +62,8 @@ impl<P: Platform> Autopilot<P> {
 
     /// Manages the membership while this node leads. Runs for the lifetime of the node.
     pub async fn run(self: Arc<Self>) {
-        let (mut logged, mut heard) = (Vec::new(), BTreeMap::new());
+        let mut logged = Vec::new();
+        let mut heard = BTreeMap::new();
         loop {
             P::next_round(POLL_INTERVAL).await;
             if self.consensus.leadership().is_none() {
@@ -133,7 +134,8 @@ impl<P: Platform> Autopilot<P> {
         let peers = self.consensus.link().gossip.peers();
         let stored = self.consensus.state().read(|state| state.members().clone());
         let time = self.consensus.clock().now();
-        let (voters, next_voters) = (view.membership.voters(), view.membership.next_voters());
+        let voters = view.membership.voters();
+        let next_voters = view.membership.next_voters();
         heard.retain(|id, _| view.membership.members.contains_key(id));
         let members = view.membership.members.iter().map(|(id, member)| {
             let is_leader = *id == view.me;

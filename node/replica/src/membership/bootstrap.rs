@@ -165,7 +165,8 @@ impl<P: Platform> Bootstrap<P> {
     /// # Errors
     /// When the identity could not be saved.
     pub fn end_restore(&self) -> io::Result<ClusterId> {
-        let (cluster, mut identity) = (ClusterId(P::random().max(1)), self.identity.lock());
+        let cluster = ClusterId(P::random().max(1));
+        let mut identity = self.identity.lock();
         let next = Identity { cluster: Some(cluster), ..identity.clone() };
         self.store.save(&next)?;
         *identity = next;

@@ -115,7 +115,8 @@ impl<P: Platform> LeadershipTransfer<P> {
     async fn hand_over(&self, leadership: Leadership, successor: u64) -> Result<u64, TransferError> {
         info!(to = format!("{successor:016x}"), "transferring leadership");
         self.consensus.transfer_leader(successor).await.map_err(TransferError::Consensus)?;
-        let (me, until) = (self.consensus.link().me(), P::now() + 2 * self.election_max);
+        let me = self.consensus.link().me();
+        let until = P::now() + 2 * self.election_max;
         while self.consensus.is_running() {
             if let Some(Some(leader)) = P::timeout(POLL_INTERVAL, self.consensus.leader_other_than(Some(me))).await {
                 return Ok(leader);

@@ -19,7 +19,8 @@ pub async fn start<P: Platform>(
     raft_address: &str,
     transport: &dyn Transport,
 ) -> io::Result<Identity> {
-    let (name, address) = (name.to_owned(), Some(raft_address.to_owned()));
+    let name = name.to_owned();
+    let address = Some(raft_address.to_owned());
     let identity = match disk.identity.load()? {
         Some(Identity { refused: Some(reason), .. }) => return Err(io::Error::other(reason)),
         Some(identity) => {

@@ -73,10 +73,12 @@ impl<P: Platform> Node<P> {
             return Err(NoBackup::NoState);
         }
         // Read first, so that its date is not later than that of the state.
-        let (name, now) = (self.options.name.clone(), Date(P::wall_clock()));
+        let name = self.options.name.clone();
+        let now = Date(P::wall_clock());
         let header = self.consensus.state().read(|state| Header::new(cluster, name, LogId::default(), state, now));
         let (last, state) = self.consensus.state().freeze().ok_or(NoBackup::Installing)?;
-        let (LogId { term, index }, feature_level) = (last.unwrap_or_default(), state.feature_level());
+        let LogId { term, index } = last.unwrap_or_default();
+        let feature_level = state.feature_level();
         Ok(Backup { header: Header { term, index, stale: false, feature_level, ..header }, state })
     }
 
@@ -88,7 +90,8 @@ impl<P: Platform> Node<P> {
     pub fn stale_backup(&self) -> Result<Backup, NoBackup> {
         let cluster = self.consensus.link().cluster().ok_or(NoBackup::NoState)?;
         let (applied, state) = self.consensus.state().freeze().ok_or(NoBackup::Installing)?;
-        let (log, end) = (&*self.disk.log, self.disk.log.state().last.max(applied).ok_or(NoBackup::NoState)?);
+        let log = &*self.disk.log;
+        let end = self.disk.log.state().last.max(applied).ok_or(NoBackup::NoState)?;
         let (last, state) = long_work(|| {
             let mut state = state.thaw();
             replay(log, &mut state, applied, end.index).map(|last| (last, state))

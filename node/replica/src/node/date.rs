@@ -83,7 +83,8 @@ impl<P: Platform> Node<P> {
         let Ok(encoded) = EncodedPart::new(&part) else { return };
         let Some(Ok(_)) = P::timeout(PROPOSAL_TIMEOUT, self.queue.submit(encoded)).await else { return };
         let now = self.consensus.clock().now();
-        let (before, after) = (date.estimate(now), self.rules().date(now));
+        let before = date.estimate(now);
+        let after = self.rules().date(now);
         if agreed == Agreement::Missing && self.lacks_second_clock(self.consensus.view().membership.members.len()) {
             warn!(
                 "the date continues from the backup, because one clock does not move the date of a restored cluster; start a \
@@ -118,7 +119,8 @@ impl<P: Platform> Node<P> {
             return Some(Agreement::Missing);
         }
         // Three members have one voter while one of them is replaced. Its clock alone must not end any period.
-        let (voters, witnesses) = (membership.voters(), membership.members.len().min(2));
+        let voters = membership.voters();
+        let witnesses = membership.members.len().min(2);
         let ids = if voters.len() < witnesses { membership.members.keys().copied().collect() } else { voters };
         let mut asked: FuturesUnordered<_> = ids.into_iter().map(|id| self.offset_of(id)).collect();
         let mut offsets = BTreeMap::new();

@@ -49,7 +49,8 @@ impl<P: Platform> Node<P> {
     }
 
     fn log_disk_space(&self) {
-        let (free, reserve) = (self.disk_space.free().unwrap_or(0), self.disk_space.reserve());
+        let free = self.disk_space.free().unwrap_or(0);
+        let reserve = self.disk_space.reserve();
         if self.disk_space.is_low() {
             warn!(
                 free,

@@ -43,7 +43,8 @@ impl<P: Platform> Node<P> {
 
     /// On the leader, succeeds once the cluster has the highest level that all members support.
     pub(super) async fn raise_feature_level(&self) -> Result<(), NotRaised> {
-        let (view, mut shared) = (self.consensus.view(), self.options.tuning.feature_level);
+        let view = self.consensus.view();
+        let mut shared = self.options.tuning.feature_level;
         if self.feature_level().0 >= shared {
             return Ok(());
         }

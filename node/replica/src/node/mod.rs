@@ -136,7 +136,8 @@ impl<P: Platform> Node<P> {
         let consensus = Consensus::start(disk, Arc::clone(&link), &options.tuning, options.disk_reserve).await?;
         let queue = Arc::new(LeaderQueue::new(consensus.clone()));
         let courier = Arc::new(Courier::new(consensus.clone(), Arc::clone(&queue)));
-        let (election_max, disk_reserve) = (options.tuning.election_max, options.disk_reserve);
+        let election_max = options.tuning.election_max;
+        let disk_reserve = options.disk_reserve;
         let transfer = Arc::new(LeadershipTransfer::new(consensus.clone(), Arc::clone(&queue), election_max));
         let autopilot = Autopilot::new(consensus.clone(), Arc::clone(&transfer), options.replacing, options.drain);
         let node = Arc::new(Self {

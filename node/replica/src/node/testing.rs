@@ -20,7 +20,8 @@ const ENTRIES_MAX: usize = 100_000;
 #[inline(never)]
 pub fn pass_time(node: &Node<Tokio>, span: Duration) -> BoxFuture<'_, Result<(), &'static str>> {
     Box::pin(async move {
-        let (consensus, clock) = (&node.consensus, node.consensus.clock());
+        let consensus = &node.consensus;
+        let clock = node.consensus.clock();
         let end = clock.now() + span;
         for _ in 0..ENTRIES_MAX {
             let step = consensus.state().next_due().min(end).since(clock.now());

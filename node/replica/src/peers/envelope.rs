@@ -109,7 +109,9 @@ impl Envelope {
         }
         let kind = Kind::from_byte(frame.get_u8())?;
         let cluster = ClusterId(frame.get_u64_le());
-        let (from, run, to) = (frame.get_u64_le(), get_run(&mut frame), frame.get_u64_le());
+        let from = frame.get_u64_le();
+        let run = get_run(&mut frame);
+        let to = frame.get_u64_le();
         Some((Self { kind, cluster, from, run, to }, frame))
     }
 }

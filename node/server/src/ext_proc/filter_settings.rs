@@ -21,7 +21,8 @@ impl FilterSettings {
 
     /// For a request of which the node needs these bodies.
     pub fn mistake(self, needs_request: bool, needs_response: bool) -> Option<FilterMistake> {
-        let (request, response) = (self.protocol.request_body_mode(), self.protocol.response_body_mode());
+        let request = self.protocol.request_body_mode();
+        let response = self.protocol.response_body_mode();
         let is_duplex = |mode| matches!(mode, BodySendMode::FullDuplexStreamed | BodySendMode::Grpc);
         let lacks_body =
             (needs_request && request == BodySendMode::None) || (needs_response && response == BodySendMode::None);

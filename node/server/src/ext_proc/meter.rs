@@ -64,7 +64,8 @@ impl Meter {
         settings: FilterSettings,
         level: Level,
     ) -> Result<Self, String> {
-        let (mut call, mut body) = (None, RequestBody::Skipped);
+        let mut call = None;
+        let mut body = RequestBody::Skipped;
         if let Some(options) = binding.model_usage()
             && let Some(request) = ModelRequest::of(request, level)
         {

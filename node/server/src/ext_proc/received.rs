@@ -109,7 +109,8 @@ impl<B: Body<Data = Bytes> + Unpin> Messages<B> {
     /// cancelled, no further message can be read.
     pub async fn next(&mut self, mut on_data: impl FnMut(Piece<'_>)) -> Option<Received> {
         let mut prefix = self.take(PREFIX_BYTES).await?;
-        let (is_compressed, length) = (prefix.get_u8() != 0, usize::try_from(prefix.get_u32()).ok()?);
+        let is_compressed = prefix.get_u8() != 0;
+        let length = usize::try_from(prefix.get_u32()).ok()?;
         if is_compressed {
             return self.pass(length, |_| {}).await.map(|()| Received::Unreadable(Unreadable::Invalid));
         }
@@ -278,7 +279,8 @@ mod tests {
         let frames = stream.chunks(frame_bytes).map(|it| Ok::<_, Infallible>(Frame::data(Bytes::copy_from_slice(it))));
         let buffered = Arc::new(Semaphore::new(buffered_bytes_max));
         let mut messages = Messages::new(StreamBody::new(futures::stream::iter(frames)), buffered);
-        let (mut all, mut data) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut data = Vec::new();
         while let Some(received) = messages.next(|piece| data.extend_from_slice(piece.data)).await {
             all.push(match received {
                 Received::RequestHeaders(..) => "request".to_owned(),

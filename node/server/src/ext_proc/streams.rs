@@ -147,7 +147,8 @@ mod tests {
             let take = || streams.enter().ok().and_then(|mut place| place.assign(namespace).then_some(place));
             std::iter::from_fn(take).collect::<Vec<_>>()
         };
-        let (first, second) = (fill("first"), fill("second"));
+        let first = fill("first");
+        let second = fill("second");
         let unassigned: Vec<_> = std::iter::from_fn(|| streams.enter().ok()).collect();
         assert_eq!((first.len(), second.len(), unassigned.len(), streams.gauge.get()), (8, 4, 4, 16));
         drop((first, second, unassigned));

@@ -26,7 +26,8 @@ pub(super) fn check_same_name(in_body: &PolicyName, in_path: &PolicyName) -> Res
     if in_body == in_path {
         return Ok(());
     }
-    let (body, path) = (policy_ref(in_body), policy_ref(in_path));
+    let body = policy_ref(in_body);
+    let path = policy_ref(in_path);
     Err(bad_request(format!("metadata: names {body}, but the path names {path}; use the same name in both")))
 }
 

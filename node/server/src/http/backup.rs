@@ -20,7 +20,8 @@ use super::error_codes::HasCode as _;
 use super::{SharedDoors, answer};
 
 pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
-    let (stale, is_dry_run) = (flag(query.as_deref(), "stale")?, flag(query.as_deref(), "dryRun")?);
+    let stale = flag(query.as_deref(), "stale")?;
+    let is_dry_run = flag(query.as_deref(), "dryRun")?;
     let unavailable = |code, reason: &str| Ok(answer::error(StatusCode::SERVICE_UNAVAILABLE, code, reason));
     // Each copy of the state may come to take as much memory as the state itself.
     let Ok(turn) = Arc::clone(&doors.backing_up).try_lock_owned() else {

@@ -135,7 +135,8 @@ async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>, dea
 }
 
 async fn decide_batch(doors: &Doors, requests: &[Request], deadline: Duration) -> Response<Body> {
-    let (mut results, mut too_large) = (BatchResults::with_capacity(requests.len()), vec![]);
+    let mut results = BatchResults::with_capacity(requests.len());
+    let mut too_large = vec![];
     let write = |at: usize, decision: &Result<Verdict, Unavailable>| {
         results.add(at, |json| match decision {
             Ok(verdict) => write_answer(json.0, &requests[at], verdict, &Granted::default()),

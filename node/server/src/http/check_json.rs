@@ -129,7 +129,9 @@ pub fn denied_by(verdict: &Verdict) -> Option<LimitReport<'_>> {
 
 /// The result of a request that is admitted without a decision, as the policies say.
 pub(super) fn allowed(revision: u64) -> CheckAnswer {
-    let (granted, hold, denied_by) = (None, None, None);
+    let granted = None;
+    let hold = None;
+    let denied_by = None;
     CheckAnswer {
         admitted: true,
         granted,

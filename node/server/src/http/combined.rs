@@ -30,8 +30,11 @@ const CHECK_BYTES_USUAL: usize = 80;
 const RESPONSE_BYTES_USUAL: usize = 384;
 
 pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>, timeout: Timeout) -> Response<Body> {
-    let (since, rules, mut slice) = (Instant::now(), doors.node.rules(), TimeSlice::<Tokio>::begin());
-    let (mut checks, mut refusals) = (Vec::with_capacity(bodies.len()), Vec::with_capacity(bodies.len()));
+    let since = Instant::now();
+    let rules = doors.node.rules();
+    let mut slice = TimeSlice::<Tokio>::begin();
+    let mut checks = Vec::with_capacity(bodies.len());
+    let mut refusals = Vec::with_capacity(bodies.len());
     for body in bodies {
         refusals.push(parse(&rules, sender, &body, timeout).map(|check| checks.push(check)).err());
         if slice.is_due_after(body.len() / CHECK_BYTES_USUAL) {
@@ -79,7 +82,8 @@ fn parse(rules: &Rules, sender: &Sender, body: &str, timeout: Timeout) -> Result
     if check.wait.is_some() {
         return Err(invalid(CheckRequest::WAIT_NEEDS_SINGLE_CHECK.to_owned()));
     }
-    let (key, is_partial) = (request_key(rules, sender, &check, None).map_err(invalid)?, check.partial);
+    let key = request_key(rules, sender, &check, None).map_err(invalid)?;
+    let is_partial = check.partial;
     let is_patient = timeout.is_patient(&check);
     Ok(CombinedCheck { request: bounded(check).map_err(invalid)?, is_partial, key, is_patient })
 }

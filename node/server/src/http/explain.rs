@@ -48,7 +48,9 @@ impl Question {
     fn parse(query: Option<&str>, level: Level) -> Result<Self, BadRequest> {
         let parameters =
             parameters(query).map_err(|BadEncoding| bad_request("the query is not percent-encoded UTF-8"))?;
-        let (mut domain, mut hits, mut entries) = (None, 1, Vec::new());
+        let mut domain = None;
+        let mut hits = 1;
+        let mut entries = Vec::new();
         let mut costs = serde_json::Map::new();
         for (key, value) in parameters {
             match key.as_str() {
@@ -320,7 +322,8 @@ fn about_leases(verdict: &Verdict) -> String {
     if !verdict.policies().any(|(policy, ..)| policy.options.consistency == Leased) {
         return String::new();
     }
-    let (mut obstacle, mut loss) = (None, None);
+    let mut obstacle = None;
+    let mut loss = None;
     for (policy, _, overridden) in verdict.policies() {
         let policy_name = policy_ref(&policy.name);
         if !policy.is_leased() {
@@ -328,7 +331,8 @@ fn about_leases(verdict: &Verdict) -> String {
             continue;
         }
         for limit in &limits_with(policy, overridden) {
-            let (name, burst) = (format!("the limit {} of {policy_name}", limit.name), counted(limit).burst);
+            let name = format!("the limit {} of {policy_name}", limit.name);
+            let burst = counted(limit).burst;
             if lease_ns(limit).is_none() {
                 obstacle = Some(format!("{name} counts slots, or its window or burst is too small"));
             } else if burst < limit.burst {

@@ -86,7 +86,8 @@ async fn drain(mut body: Body) {
 
 /// The response to a client that may not do something.
 pub(super) fn refuse(denied: &Denied, callers: Callers) -> Response<Body> {
-    let (code, text) = (denied.code(), denied.to_string());
+    let code = denied.code();
+    let text = denied.to_string();
     match denied {
         _ if callers == Callers::Gateways => {
             let error_text = format!("the gateway is not authorized by its header X-Quorate-Token: {text}");

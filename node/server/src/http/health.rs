@@ -16,7 +16,8 @@ pub(super) async fn health(State(doors): SharedDoors) -> Response<Body> {
     }
     let disk = &doors.node.disk_space;
     if disk.is_low() {
-        let (free, reserve) = (disk.free().unwrap_or(0), disk.reserve());
+        let free = disk.free().unwrap_or(0);
+        let reserve = disk.reserve();
         let warning = format!("low disk space: {free} bytes are free, DISK_RESERVE is {reserve}");
         return answer::json(StatusCode::OK, &HealthAnswer { status: "ok", warning: Some(warning) });
     }

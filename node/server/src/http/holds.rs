@@ -131,7 +131,8 @@ pub(super) async fn attempt(
     let rules = doors.node.rules();
     let check_wait = bounded_wait(check.wait.take()).map_err(bad_request)?;
     let key = request_key(&rules, sender, &check, hold.as_ref()).map_err(bad_request)?;
-    let (is_partial, is_patient) = (check.partial, timeout.is_patient(&check));
+    let is_partial = check.partial;
+    let is_patient = timeout.is_patient(&check);
     let request = bounded(check).map_err(bad_request)?;
     let is_reservation = hold.is_some();
     let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;

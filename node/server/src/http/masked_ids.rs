@@ -42,7 +42,8 @@ pub(super) fn unmask<'a, Text: AsRef<str> + From<String> + 'a>(
 ) -> Result<(), String> {
     let buckets = LazyCell::new(|| doors.node.limiter().buckets());
     for (key, text) in entries {
-        let (key, value) = (key.as_ref(), text.as_ref());
+        let key = key.as_ref();
+        let value = text.as_ref();
         let Some(range) = masked_ids(domain, key, value) else { continue };
         let ids = buckets.iter().map(|(_, id)| id).filter(|id| range.contains(id));
         *text = match ids.collect::<Vec<_>>()[..] {

@@ -92,7 +92,8 @@ fn request_keys(
     time: Option<SpentAt>,
 ) -> Vec<RequestKey> {
     // Reports have ids of their own, so that one can have the id of the check before it. No token has this name.
-    let (sender, rules) = (format!("{}\0report", sender.name()), doors.node.rules());
+    let sender = format!("{}\0report", sender.name());
+    let rules = doors.node.rules();
     let key = |body: &CheckBody| {
         let mut content = serde_json::to_vec(body).unwrap_or_default();
         content.extend(time.iter().flat_map(|time| time.seconds().to_le_bytes()));

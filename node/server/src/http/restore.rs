@@ -46,8 +46,8 @@ pub(super) async fn restore(
     })?;
     let pause =
         parameter::<quorate_api::Duration>(query, "lockPause")?.map(|pause| Duration::from_nanos(pause.as_nanos()));
-    let (offset, has_more): (u64, bool) =
-        (parameter(query, "offset")?.unwrap_or(0), parameter(query, "more")?.unwrap_or(false));
+    let offset: u64 = parameter(query, "offset")?.unwrap_or(0);
+    let has_more: bool = parameter(query, "more")?.unwrap_or(false);
 
     let mut upload = doors.upload.0.lock().await;
     let continued = upload.reader.take().filter(|reader| reader.bytes() == offset);

@@ -40,7 +40,8 @@ impl LastScrape {
         }
         // The thread keeps the lock even if the client gives up.
         let reading = tokio::task::spawn_blocking(move || {
-            let (began, body) = (Instant::now(), Bytes::from(read().map_err(|error| error.to_string())?));
+            let began = Instant::now();
+            let body = Bytes::from(read().map_err(|error| error.to_string())?);
             *last = Some((began, body.clone()));
             Ok(body)
         });

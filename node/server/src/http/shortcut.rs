@@ -36,7 +36,8 @@ impl Shortcut {
         request: &'a Request<B>,
         origin: &Origin,
     ) -> Option<BoxFuture<'a, Response<Body>>> {
-        let (uri, headers) = (request.uri(), request.headers());
+        let uri = request.uri();
+        let headers = request.headers();
         match uri.path() {
             _ if request.version() != Version::HTTP_11 => None,
             "/rate/increment" if request.method() == Method::POST => {

@@ -48,7 +48,9 @@ impl SingleNode {
         let metrics = Arc::new(Metrics::new().unwrap());
         let doors = Doors::new(Arc::clone(&node), metrics, DoorSettings::default(), LoadedKeys::default());
         let access = Access::default();
-        let (data, admin, health) = (doors.data_routes(&access), doors.admin_routes(&access), doors.health_routes());
+        let data = doors.data_routes(&access);
+        let admin = doors.admin_routes(&access);
+        let health = doors.health_routes();
         Self { data, admin, health, doors, node, _files: started }
     }
 }

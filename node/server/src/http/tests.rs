@@ -270,7 +270,8 @@ async fn invalid_body_is_refused_with_the_error() {
 #[tokio::test(flavor = "multi_thread")]
 async fn largest_legal_bodies_of_checks_are_decided_with_every_byte_escaped() {
     let SingleNode { data, .. } = &SingleNode::ready().await;
-    let (domain, text) = ("\u{1}".repeat(DOMAIN_BYTES_MAX), "\u{1}".repeat(ENTRY_BYTES_MAX));
+    let domain = "\u{1}".repeat(DOMAIN_BYTES_MAX);
+    let text = "\u{1}".repeat(ENTRY_BYTES_MAX);
     let entry = json!({ "key": text, "value": text });
     let check = |descriptors| json!({ "domain": domain, "descriptors": descriptors, "hits": 1_000_000_000 });
     let batch = json!({ "checks": vec![check(json!([[entry]])); CHECKS_MAX] }).to_string();

@@ -28,7 +28,8 @@ pub(super) fn of(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     }
     let events = IntGauge::with_opts(described::EVENTS_BYTES.opts())?;
     events.set(number(figures.events_bytes));
-    let (ids, horizon) = (described::REPORT_IDS.gauges()?, described::REPORT_IDS_HORIZON_SECONDS.gauges()?);
+    let ids = described::REPORT_IDS.gauges()?;
+    let horizon = described::REPORT_IDS_HORIZON_SECONDS.gauges()?;
     let mut shortest: Vec<_> = figures.report_ids.iter().collect();
     shortest.sort_by_key(|memory| memory.horizon_seconds);
     for memory in shortest.into_iter().take(LABELLED_LIMITS_MAX) {

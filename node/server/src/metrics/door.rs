@@ -186,7 +186,9 @@ impl BatchCounts<'_> {
             if let Some(known) = limits.iter_mut().find(|it| it.name == limit && it.policy == *policy) {
                 known.counts.add(counts);
             } else if limits.len() < SUMMED_LIMITS_MAX {
-                let (rules, policy, name) = (Arc::clone(rules), policy.clone(), limit.to_owned());
+                let rules = Arc::clone(rules);
+                let policy = policy.clone();
+                let name = limit.to_owned();
                 limits.push(SummedLimit { rules, policy, name, counts });
             } else {
                 metrics.add(rules, policy, limit, counts);
@@ -196,7 +198,8 @@ impl BatchCounts<'_> {
 
     /// Records that each decision took this long.
     pub fn finish(self, elapsed: Duration) {
-        let (local, seconds) = (self.metrics.seconds.local(), elapsed.as_secs_f64());
+        let local = self.metrics.seconds.local();
+        let seconds = elapsed.as_secs_f64();
         (0..self.decisions).for_each(|_| local.observe(seconds));
         local.flush();
     }

@@ -166,7 +166,8 @@ fn add<M: Collector + Clone + 'static>(registry: &Registry, metric: M) -> promet
 /// What the node reports about itself now. These metrics exist only for one scrape.
 fn gauges(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
     let status = &figures.status;
-    let (last, applied) = (status.last_log.unwrap_or(0), status.applied.unwrap_or(0));
+    let last = status.last_log.unwrap_or(0);
+    let applied = status.applied.unwrap_or(0);
     let [committed, snapshot] = [status.committed, status.snapshot].map(|id| id.map_or(0, |id| id.index));
     let mut families = Vec::new();
     for (metric, value) in [

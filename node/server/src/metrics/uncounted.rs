@@ -37,7 +37,8 @@ impl UncountedRequests {
     }
 
     pub fn note(&self, reason: Uncounted, why: &str) {
-        let (label, door) = (LABELS[reason as usize], self.door);
+        let label = LABELS[reason as usize];
+        let door = self.door;
         self.total.with_label_values(&[label, door]).inc();
         if Tokio::is_due(&mut self.logged.lock()[reason as usize], UNCOUNTED_LOG_INTERVAL) {
             let what = if reason == Uncounted::DeletedBinding { "passed uncounted" } else { "was refused" };

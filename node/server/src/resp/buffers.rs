@@ -63,9 +63,11 @@ impl Buffer {
         mut may_grow: impl FnMut(usize) -> bool,
     ) -> Poll<io::Result<usize>> {
         self.compact();
-        let (before, capacity_before) = (self.bytes.len(), self.bytes.capacity());
+        let before = self.bytes.len();
+        let capacity_before = self.bytes.capacity();
         loop {
-            let (length, capacity) = (self.bytes.len(), self.bytes.capacity());
+            let length = self.bytes.len();
+            let capacity = self.bytes.capacity();
             if length == capacity {
                 let grown = (2 * capacity).max(INPUT_BYTES_MIN).min(bytes_max);
                 if grown <= capacity || !(capacity == 0 || may_grow(grown - capacity_before)) {

@@ -57,7 +57,10 @@ impl OfflineClient {
 
     /// Executes all commands at the same time, and passes their replies to `read`. Returns what ended the input.
     pub fn send(&mut self, input: &[u8], mut read: impl FnMut(&[u8])) -> Next {
-        let (mut input, mut start, mut parser, mut next) = (input.to_vec(), 0, CommandParser::default(), Next::Command);
+        let mut input = input.to_vec();
+        let mut start = 0;
+        let mut parser = CommandParser::default();
+        let mut next = Next::Command;
         let rules = self.state.rules();
         while matches!(next, Next::Command | Next::Submission)
             && let Ok(Some(words)) = parser.parse(&mut input[start..], CommandBounds::AUTHENTICATED)
@@ -78,7 +81,8 @@ impl OfflineClient {
     }
 
     fn submit(&mut self) -> Vec<u8> {
-        let (pipeline, mut replies) = (&mut self.executor.pipeline, Vec::new());
+        let pipeline = &mut self.executor.pipeline;
+        let mut replies = Vec::new();
         assert!(pipeline.operations.len() <= KEY_OPERATIONS_MAX, "a submission is bounded");
         if let Some(keyspace) = self.executor.keyspace.take().filter(|_| self.failure.is_none()) {
             self.submissions += 1;
@@ -100,7 +104,10 @@ impl OfflineClient {
 
 /// The commands in `input` if it arrives in pieces of `step` bytes, and the error that ends them.
 pub(super) fn commands(input: &[u8], step: usize, bounds: CommandBounds) -> (Vec<Vec<Vec<u8>>>, Option<ProtocolError>) {
-    let (mut buffer, mut start, mut parser, mut commands) = (Vec::new(), 0, CommandParser::default(), Vec::new());
+    let mut buffer = Vec::new();
+    let mut start = 0;
+    let mut parser = CommandParser::default();
+    let mut commands = Vec::new();
     for piece in input.chunks(step) {
         buffer.extend_from_slice(piece);
         loop {

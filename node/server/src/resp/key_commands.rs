@@ -131,7 +131,10 @@ fn expiry_condition(words: Words<'_>) -> Result<ExpiryCondition, ErrorText> {
 
 fn set(key: CounterId, words: Words<'_>) -> Result<KeyOperation, CommandError> {
     // An option may be repeated, but excludes the others of its group.
-    let (mut condition, mut expiry, mut get, mut time) = (None, None, None, &[][..]);
+    let mut condition = None;
+    let mut expiry = None;
+    let mut get = None;
+    let mut time = &[][..];
     let mut index = 3;
     while index < words.len() {
         let options = ["nx", "xx", "get", "keepttl", "ex", "px", "exat", "pxat"];
@@ -164,7 +167,8 @@ fn set(key: CounterId, words: Words<'_>) -> Result<KeyOperation, CommandError> {
         let text = format!("Quorate does not support SET with {}; use NX, EX, PX, EXAT or PXAT", option.to_uppercase());
         return Err(Unsupported::new(Feature::Command, text).into());
     }
-    let (value, only_new) = (value(words.get(2))?, condition.is_some());
+    let value = value(words.get(2))?;
+    let only_new = condition.is_some();
     Ok(match date_ms {
         Some(date_ms) => KeyOperation::SetUntil { key, value, only_new, date_ms },
         None => KeyOperation::Set { key, value, only_new, ttl_ms },
@@ -180,7 +184,9 @@ fn throttle(key: CounterId, words: Words<'_>) -> Result<KeyOperation, ErrorText>
         let parsed = std::str::from_utf8(words.get(index)).ok().and_then(|text| text.parse::<i64>().ok());
         parsed.ok_or_else(|| format!("ERR Couldn't parse as integer: {}", quoted(words.get(index))))
     };
-    let (max_burst, count, period) = (argument(2)?, argument(3)?, argument(4)?);
+    let max_burst = argument(2)?;
+    let count = argument(3)?;
+    let period = argument(4)?;
     let quantity = if words.len() == 6 { argument(5)? } else { 1 };
     // A burst of -1 is how its users deny everything.
     let Some(limit) = 1_u64.checked_add_signed(max_burst).filter(|_| count >= 0 && period >= 0) else {

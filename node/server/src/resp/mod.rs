@@ -101,7 +101,8 @@ impl RespService {
 
     /// Serves the port. Each connection takes one of `places`.
     pub fn start(self, listener: Listener, places: Arc<ConnectionLimiter>) -> Server {
-        let (unread, service) = (self.timeouts.unread, Arc::new(self));
+        let unread = self.timeouts.unread;
+        let service = Arc::new(self);
         let serve = move |accepted, phases| Arc::clone(&service).serve(accepted, phases);
         Server::start(listener, places, unread, WhenFull::Refuse, REFUSAL, serve)
     }

@@ -74,7 +74,8 @@ impl Pipeline {
         metrics: &RespMetrics,
     ) {
         let answer = answer.map_err(key_replies::unavailable);
-        let (mut written, mut answered) = (0, 0);
+        let mut written = 0;
+        let mut answered = 0;
         let mut pending = self.pending.iter();
         while let Some(reply) = pending.next() {
             output.extend_from_slice(&self.text[written..reply.position]);

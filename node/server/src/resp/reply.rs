@@ -81,7 +81,8 @@ impl ReplyWriter<'_> {
 
     /// Text that `redis-cli` prints without quotes.
     pub fn verbatim(&mut self, text: &str) {
-        let (data, format) = (text.as_bytes(), VerbatimStringFormat::Text);
+        let data = text.as_bytes();
+        let format = VerbatimStringFormat::Text;
         match self.protocol {
             Protocol::Resp2 => self.bulk(data),
             Protocol::Resp3 => self.frame3(data.len(), &Frame3::VerbatimString { data, format, attributes: None }),

@@ -55,7 +55,8 @@ fn naming_flag(failure: Failure) -> Failure {
 }
 
 pub(in crate::cli) async fn run(args: &AdjustArgs) -> Result<(), Failure> {
-    let (client, server) = (client_entries(&args.flags.client)?, args.server.server(ADMIN_PORT)?);
+    let client = client_entries(&args.flags.client)?;
+    let server = args.server.server(ADMIN_PORT)?;
     let answer = match &args.flags.name {
         Some(name) => adjust(args, &server, &client, name).await,
         None => delete(args, &server, client).await,
@@ -83,7 +84,8 @@ async fn adjust(args: &AdjustArgs, server: &Server, given: &[Entry], name: &str)
     let client = given.iter().cloned().map(|Entry { key, value }| (key, value)).collect();
     let AdjustFlags { grant, used, refund, time, note, .. } = args.flags.clone();
     let body = AdjustBody { id, client, name: name.to_owned(), grant, used, refund, time, note };
-    let (path, body) = (ApiPath::of_accounts(&args.policy, ":adjust"), serde_json::to_vec(&body).map_err(Failure::of)?);
+    let path = ApiPath::of_accounts(&args.policy, ":adjust");
+    let body = serde_json::to_vec(&body).map_err(Failure::of)?;
     let (status, json) = match server.with_progress(server.post(path.as_str(), body.into())).await {
         // That server error is a refusal, which no repetition overcomes.
         Ok((status, json)) if ReceivedError::parse(&json).and_then(|it| it.code()) == Some(ErrorCode::OlderMembers) => {

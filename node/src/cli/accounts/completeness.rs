@@ -85,7 +85,8 @@ mod tests {
 
     #[test]
     fn worst_page_counts_and_each_reason_appears_once() {
-        let (complete, unknown) = (page(json!({"complete": true})), page(json!({})));
+        let complete = page(json!({"complete": true}));
+        let unknown = page(json!({}));
         let mut all = Completeness::of_page(&complete);
         all.add_page(&complete);
         assert_eq!(all.complete, Some(true));

@@ -88,7 +88,8 @@ pub(super) async fn csv<P: Page>(
 }
 
 async fn copy<P: Page>(mut download: Download, progress: &Progress) -> Result<(), Failure> {
-    let (mut pending, mut lines) = (Vec::new(), 0_u64);
+    let mut pending = Vec::new();
+    let mut lines = 0_u64;
     loop {
         let broken_off = move |why: &str| broken_off::<P>(lines.saturating_sub(1), why);
         let piece = tokio::time::timeout(SCAN_TIMEOUT, download.piece()).await;
@@ -157,7 +158,8 @@ async fn print_rows<P: Page>(
     progress: &Progress,
     mut visit: impl FnMut(&P),
 ) -> Result<P, Failure> {
-    let (mut page, mut rows) = (request::list::<P>(server, &path).await?, 0);
+    let mut page = request::list::<P>(server, &path).await?;
+    let mut rows = 0;
     let mut text = format!(r#"{{"{}":["#, P::ROWS);
     loop {
         visit(&page);

@@ -117,6 +117,7 @@ pub(in crate::cli) async fn remembered_keys(
     let PeriodList { periods, .. } = read(server, path.as_str()).await?;
     let keys = periods.into_iter().filter(|period| !period.retired).find_map(|period| period.keys)?;
     let missing: BTreeMap<_, _> = keys.into_iter().filter(|(key, _)| is_missing(key)).collect();
-    let (client, keys) = (client_name(&applied.client), client_name(&missing));
+    let client = client_name(&applied.client);
+    let keys = client_name(&missing);
     (!missing.is_empty()).then(|| format!("{client} last sent {keys}; add that to see how its requests are decided"))
 }

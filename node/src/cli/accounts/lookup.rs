@@ -26,7 +26,9 @@ impl ClientPeriods {
     /// Follows the pages of a list until it has about [`PAGE_MAX`] periods. Retired ones may follow an empty page.
     pub async fn read(server: &Server, path: &ApiPath) -> Result<Self, Failure> {
         let first: PeriodList = request::list(server, path).await?;
-        let (mut completeness, mut periods, mut next) = (Completeness::of_page(&first), first.periods, first.next);
+        let mut completeness = Completeness::of_page(&first);
+        let mut periods = first.periods;
+        let mut next = first.next;
         while let Some(after) = next.take_if(|_| periods.len() < PAGE_MAX) {
             let page: PeriodList = request::list(server, &path.clone().with("after", after)).await?;
             completeness.add_page(&page);

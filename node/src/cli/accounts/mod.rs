@@ -111,7 +111,8 @@ impl AccountsArgs {
 
 pub(super) async fn run(args: &AccountsArgs) -> Result<(), Failure> {
     args.check()?;
-    let (path, server) = (args.path(&client_entries(&args.flags.client)?), args.server.server(DATA_PORT)?);
+    let path = args.path(&client_entries(&args.flags.client)?);
+    let server = args.server.server(DATA_PORT)?;
     let rows = if args.flags.adjustments { "adjustments" } else { "periods" };
     let progress = Progress::counting(format!("reading accounts from {server}"), rows);
     if args.server.names_several() {
@@ -199,7 +200,8 @@ async fn as_table(args: &AccountsArgs, server: &Server, path: ApiPath) -> Result
             all.completeness,
         ));
     }
-    let (completeness, mut periods) = (Completeness::of_page(&nearest), nearest.periods);
+    let completeness = Completeness::of_page(&nearest);
+    let mut periods = nearest.periods;
     let is_cut = periods.len() > rows || periods.len() == PAGE_MAX;
     periods.truncate(rows);
     let more = format!("… only the {rows} nearest to their limits; --top shows up to {PAGE_MAX}, and -o csv all\n");

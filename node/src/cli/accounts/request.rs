@@ -51,7 +51,8 @@ impl ApiPath {
     }
 
     pub fn with(mut self, parameter: &str, value: impl Display) -> Self {
-        let (sign, value) = (if self.0.contains('?') { '&' } else { '?' }, value.to_string());
+        let sign = if self.0.contains('?') { '&' } else { '?' };
+        let value = value.to_string();
         let [parameter, value] = [parameter, &value].map(|text| utf8_percent_encode(text, ENCODED));
         let _ = write!(self.0, "{sign}{parameter}={value}");
         self

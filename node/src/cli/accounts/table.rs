@@ -25,7 +25,8 @@ pub(super) fn periods(periods: &[PeriodAnswer], overflows: &Overflows) -> String
 }
 
 fn row(period: &PeriodAnswer, overflows: &Overflows) -> Vec<String> {
-    let (allowance, taken) = (allowance(period), i128::from(period.used) + i128::from(period.reserved));
+    let allowance = allowance(period);
+    let taken = i128::from(period.used) + i128::from(period.reserved);
     let notes = [
         overflows.note(period),
         (period.overage > 0).then(|| format!("overage {}", period.overage)),
@@ -100,8 +101,12 @@ fn adjustment_row(adjustment: &AdjustmentAnswer) -> Vec<String> {
 /// One line. Events arrive one by one, so they are not aligned.
 pub(super) fn event(event: &EventAnswer) -> String {
     let ThresholdReached { policy, period, threshold, denied, cut_off } = &event.data;
-    let (client, unit) = (client_name(&period.client), period.unit.as_deref().unwrap_or("hits"));
-    let (time, name, used, allowance) = (&event.time, &period.name, period.used, allowance(period));
+    let client = client_name(&period.client);
+    let unit = period.unit.as_deref().unwrap_or("hits");
+    let time = &event.time;
+    let name = &period.name;
+    let used = period.used;
+    let allowance = allowance(period);
     let what = if *denied {
         "denied a request".to_owned()
     } else if allowance <= 0 {

@@ -12,7 +12,9 @@ use crate::cli::progress::Progress;
 
 /// The latest adjustments, the newest first. A node lists them in no order, so this reads all.
 pub(super) async fn as_table(server: &Server, path: ApiPath, progress: &Progress) -> Result<String, Failure> {
-    let (mut latest, mut count, mut after) = (Vec::new(), 0, None);
+    let mut latest = Vec::new();
+    let mut count = 0;
+    let mut after = None;
     loop {
         let AdjustmentList { adjustments, next } =
             request::list(server, &path.clone().with_some("after", after)).await?;

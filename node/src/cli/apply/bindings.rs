@@ -55,7 +55,8 @@ pub(super) fn taken_route(
         staying.iter().flat_map(|holder| holder.route_names().map(|route| (route, &holder.name.name))).collect();
     let mut routes = wanted.iter().flat_map(|binding| binding.route_names().map(|route| (&binding.name.name, route)));
     routes.find_map(|(binding, route)| {
-        let (binding, holder) = (binding.clone(), (*holders.get(&route)?).clone());
+        let binding = binding.clone();
+        let holder = (*holders.get(&route)?).clone();
         Some(BindingRefusal::RouteTaken { namespace: route.namespace, binding, route: route.name, holder }.to_string())
     })
 }

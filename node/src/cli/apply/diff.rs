@@ -66,7 +66,8 @@ impl Document for PolicyDocument {
 
     fn change_note(&self, after: &Self) -> Option<String> {
         self.spec.accounts.as_ref()?;
-        let (before, after) = (Policy::try_from(self).ok()?, Policy::try_from(after).ok()?);
+        let before = Policy::try_from(self).ok()?;
+        let after = Policy::try_from(after).ok()?;
         let retired = accounts_only_in(&before, &after);
         if !retired.is_empty() {
             return Some(retired_note(&format!(" of {}", limit_names(&retired)), &before, Some(&after)));

@@ -64,7 +64,8 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let bindings: Vec<_> = files.bindings.iter().map(BindingDocument::from).collect();
     let has_bindings = !bindings.is_empty() || files.has_binding_export;
     let has_policies = !policies.is_empty() || !(has_overrides || has_bindings);
-    let (skipped, server) = (&files.skipped, args.server.server(ADMIN_PORT)?);
+    let skipped = &files.skipped;
+    let server = args.server.server(ADMIN_PORT)?;
 
     let need = if args.dry_run {
         Some("to compare them")
@@ -158,7 +159,8 @@ fn note_deletions(names: &[String]) {
 fn account_edits(changes: &Changes<'_, PolicyDocument>) -> Vec<String> {
     let of_policy = |(name, before, after): (&str, &PolicyDocument, Option<&PolicyDocument>)| {
         before.spec.accounts.as_ref()?;
-        let (before, after) = (Policy::try_from(before).ok()?, after.map(Policy::try_from).transpose().ok()?);
+        let before = Policy::try_from(before).ok()?;
+        let after = after.map(Policy::try_from).transpose().ok()?;
         Some(edit_warnings(&before, after.as_ref()).iter().map(|it| format!("{name}: {it}")).collect::<Vec<_>>())
     };
     changes.edited().filter_map(of_policy).flatten().collect()
@@ -206,7 +208,8 @@ async fn write(
     mut batches: Option<&Changes<'_, OverrideDocument>>,
     lines: &ChangedLines,
 ) -> Result<Vec<NodeWarning>, Failure> {
-    let (prune, override_count) = (set.prune.unwrap_or(true), set.overrides.as_ref().map(Vec::len));
+    let prune = set.prune.unwrap_or(true);
+    let override_count = set.overrides.as_ref().map(Vec::len);
     if batches.is_some() && set.json()?.len() > SET_BYTES_MAX {
         set.overrides = None;
         warn(&[format!(

@@ -57,7 +57,9 @@ async fn list(server: &Server, filter: &str) -> Result<Vec<OverrideView>, CallEr
     server.find_ready().await?;
     let progress = Progress::of(format!("reading the overrides of {server}"));
     let first = format!("/v1/overrides?limit={BATCH_MAX}{filter}");
-    let (mut all, mut path, mut bytes) = (Vec::new(), first.clone(), 0);
+    let mut all = Vec::new();
+    let mut path = first.clone();
+    let mut bytes = 0;
     loop {
         let (status, body) = server.get(&path).await?;
         if status == StatusCode::NOT_FOUND {
@@ -91,7 +93,8 @@ pub(super) async fn send_as_set(server: &Server, all: &[&OverrideDocument], prun
 
 /// Deletes last, so that a client whose override was renamed always has one.
 pub(super) async fn send_in_batches(server: &Server, changes: &Changes<'_, OverrideDocument>) -> Result<(), Failure> {
-    let (written, deleted): (Vec<_>, Vec<_>) = (changes.written().collect(), changes.deleted().collect());
+    let written: Vec<_> = changes.written().collect();
+    let deleted: Vec<_> = changes.deleted().collect();
     let batch = |put: &[&OverrideDocument], delete: &[&str]| {
         let delete = delete.iter().map(|name| (*name).to_owned()).collect();
         let body = OverrideBatch { owner: Some(Owner::Api), cluster_id: None, put: put.to_vec(), delete };
@@ -99,7 +102,9 @@ pub(super) async fn send_in_batches(server: &Server, changes: &Changes<'_, Overr
     };
     let puts = chunks(&written).into_iter().map(|put| batch(put, &[]));
     let removals = deleted.chunks(BATCH_MAX).map(|delete| batch(&[], delete));
-    let (total, mut done, mut bytes) = (written.len() + deleted.len(), 0, 0);
+    let total = written.len() + deleted.len();
+    let mut done = 0;
+    let mut bytes = 0;
     let progress = Progress::of(format!("sending {total} changes of overrides"));
     for batch in puts.chain(removals) {
         let (json, count) = batch?;

@@ -127,7 +127,8 @@ async fn dry_run(args: &BackupArgs) -> Result<(), Failure> {
 
 /// Returns the header, and all pieces from the first on.
 async fn peek_header(mut pieces: Pieces) -> Result<(Header, Pieces), Failure> {
-    let (mut reader, mut first) = (Reader::without_state(), Vec::new());
+    let mut reader = Reader::without_state();
+    let mut first = Vec::new();
     loop {
         if let Some(header) = reader.header() {
             return Ok((header.clone(), stream::iter(first).map(Ok).chain(pieces).boxed()));
@@ -145,7 +146,8 @@ fn invalid(error: BackupError) -> Failure {
 
 /// Finishes the file only if all of it has arrived intact.
 async fn copy(pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Result<Summary, Failure> {
-    let (mut pieces, mut reader) = (ReadAhead::new(pieces), Reader::without_state());
+    let mut pieces = ReadAhead::new(pieces);
+    let mut reader = Reader::without_state();
     while let Some(piece) = pieces.next().await? {
         reader.push(&piece).map_err(invalid)?;
         pieces.during(writer.write(&piece)).await?;
@@ -157,7 +159,8 @@ async fn copy(pieces: Pieces, writer: &mut Writer, progress: &Progress) -> Resul
 
 /// With `--json`, a refusal ends with a line of JSON, from which `kubectl quorate` reads the code.
 async fn header_of_node(args: &BackupArgs) -> Result<Header, Failure> {
-    let (server, path) = (args.server.server(ADMIN_PORT)?, format!("/v1/backup?stale={}&dryRun=true", args.stale));
+    let server = args.server.server(ADMIN_PORT)?;
+    let path = format!("/v1/backup?stale={}&dryRun=true", args.stale);
     let (status, body) = server.call(Method::GET, &path, Bytes::new(), BEGIN_TIMEOUT).await?;
     if status.is_success() {
         return Ok(parse(&server, &body)?);
@@ -222,7 +225,8 @@ fn report(file: &Location, summary: &Summary, is_json: bool) {
     let Summary { header, bytes, .. } = summary;
     let mut fields = json!(summary);
     fields["file"] = json!(file.to_string());
-    let (node, cluster) = (escaped(&header.node), escaped(&header.cluster));
+    let node = escaped(&header.node);
+    let cluster = escaped(&header.cluster);
     let saved = if header.salvaged.is_some() { "salvaged" } else { "saved" };
     let line = format!(
         "{saved} to {file}: {bytes} bytes, from {node} of cluster {cluster}, up to entry {} of term {}",

@@ -117,7 +117,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn interrupted_restore_starts_no_node_and_can_be_repeated() {
         let dir = tempfile::tempdir().unwrap();
-        let (dir, state) = (dir.path(), || StateMachine::default().freeze());
+        let dir = dir.path();
+        let state = || StateMachine::default().freeze();
         {
             let (disk, _lock) = Disk::open(dir).unwrap();
             let disk = Disk { snapshots: Arc::new(Stalled), ..disk };

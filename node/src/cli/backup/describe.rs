@@ -17,8 +17,11 @@ use crate::cli::{Failure, count, count_objects};
 pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
     let file = series::resolve(Target::parse(path)?).await?;
     let (summary, state) = load(&file).await?;
-    let (policies, counters, locks) = (state.rules().policies().count(), state.counters(), state.locks());
-    let (overrides, bindings) = (state.rules().overrides().len(), state.rules().bindings().len());
+    let policies = state.rules().policies().count();
+    let counters = state.counters();
+    let locks = state.locks();
+    let overrides = state.rules().overrides().len();
+    let bindings = state.rules().bindings().len();
     let pause = state.safe_pause_ns().div_ceil(1_000_000_000);
     if is_json {
         let mut fields = json!(summary);
@@ -59,7 +62,8 @@ pub async fn inspect(path: &Path, is_json: bool) -> Result<(), Failure> {
 /// Reads and verifies a whole backup.
 pub(super) async fn load(file: &Location) -> Result<(Summary, StateMachine), Failure> {
     let progress = Progress::of(format!("reading {file}"));
-    let (mut pieces, mut reader) = (file.read().await?, Reader::with_state());
+    let mut pieces = file.read().await?;
+    let mut reader = Reader::with_state();
     while let Some(piece) = pieces.try_next().await? {
         reader.push(&piece).map_err(|error| failure!("{file} {error}"))?;
         progress.set(reader.bytes());

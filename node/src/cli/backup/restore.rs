@@ -132,8 +132,11 @@ fn write_report(path: &Path, file: &Location, header: &Header, cluster: &str) {
 async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Result<(Header, RestoreAnswer), Failure> {
     let progress = Progress::of(format!("restoring {file} into {server}"));
     let pause = args.lock_pause.map(|pause| format!("&lockPause={pause}")).unwrap_or_default();
-    let (mut pieces, mut reader, mut unsent) = (file.read().await?, Reader::without_state(), BytesMut::new());
-    let (mut offset, mut is_read) = (0, false);
+    let mut pieces = file.read().await?;
+    let mut reader = Reader::without_state();
+    let mut unsent = BytesMut::new();
+    let mut offset = 0;
+    let mut is_read = false;
     loop {
         let (wanted, timeout) =
             if offset == 0 { (FIRST_PIECE_BYTES, CHANGE_TIMEOUT) } else { (PIECE_BYTES, PIECE_TIMEOUT) };
@@ -145,7 +148,8 @@ async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Resu
             is_read = piece.is_none();
         }
         let body = unsent.split_to(wanted.min(unsent.len())).freeze();
-        let (members, more) = (args.members, !is_read || !unsent.is_empty());
+        let members = args.members;
+        let more = !is_read || !unsent.is_empty();
         let path = format!("/v1/restore?members={members}&offset={offset}&more={more}{pause}");
         offset += body.len() as u64;
         let (status, answer) = server.call(Method::POST, &path, body, timeout).await.map_err(with_hint)?;

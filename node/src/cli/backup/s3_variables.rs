@@ -40,7 +40,8 @@ impl S3Variables {
         }
         let has_endpoint = given.keys().any(|name| matches!(key_of(name), Some(Key::Endpoint | Key::S3Endpoint)));
         // Every storage has `DELETE`, but not every one has `POST ?delete`.
-        let (mut builder, mut errors) = (AmazonS3Builder::new().with_disable_bulk_delete(true), Vec::new());
+        let mut builder = AmazonS3Builder::new().with_disable_bulk_delete(true);
+        let mut errors = Vec::new();
         for (name, value) in &given {
             let Some(key) = key_of(name) else { continue };
             errors.extend(check(key, value, has_endpoint).err().map(|error| format!("{name} {error}")));

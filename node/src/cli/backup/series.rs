@@ -102,7 +102,8 @@ pub(super) async fn prune(series: &Location, written: &str, keep: usize) -> Resu
 
 /// Also returns what is wrong with the other files, by their names.
 async fn read_headers(series: &Location, names: &[String]) -> (Vec<Entry>, BTreeMap<String, Failure>) {
-    let (mut entries, mut unreadable) = (Vec::new(), BTreeMap::new());
+    let mut entries = Vec::new();
+    let mut unreadable = BTreeMap::new();
     let mut reads = stream::iter(names.to_vec())
         .map(|name| async move { (read_header(&series.child(&name)).await, name) })
         .buffered(READS_MAX);
@@ -116,7 +117,8 @@ async fn read_headers(series: &Location, names: &[String]) -> (Vec<Entry>, BTree
 }
 
 async fn read_header(file: &Location) -> Result<Header, Failure> {
-    let (mut pieces, mut reader) = (file.read().await?, Reader::without_state());
+    let mut pieces = file.read().await?;
+    let mut reader = Reader::without_state();
     while let Some(piece) = pieces.try_next().await? {
         let pushed = reader.push(&piece);
         // Damage behind the header does not change the place of a file. It is reported when the file is used.
@@ -207,7 +209,8 @@ mod tests {
     #[test]
     fn restored_cluster_follows_its_source_and_other_clusters_are_ordered_by_their_dates() {
         let newest_cluster = |entries: &[Entry]| newest(entries).unwrap().header.cluster.clone();
-        let (source, mut restored) = (entry("c1", (7, 500), 900, 900), entry("c2", (1, 5), 4, 4));
+        let source = entry("c1", (7, 500), 900, 900);
+        let mut restored = entry("c2", (1, 5), 4, 4);
         restored.header.restored_from = Some(format!("{:032x}", source.header.id()));
         let mut entries = vec![source, restored];
         assert_eq!(newest_cluster(&entries), "c2");

@@ -35,7 +35,8 @@ pub(super) fn banner(
         let _ = write!(text, "\nThese policies are in force:\n\n{}", first_lines(&policies));
     }
     if let Some(member) = members.first().filter(|_| !bindings.is_empty()) {
-        let (grpc, lines) = (member.listen.grpc, bindings.iter().map(binding_line).collect::<Vec<_>>());
+        let grpc = member.listen.grpc;
+        let lines = bindings.iter().map(binding_line).collect::<Vec<_>>();
         let _ =
             write!(text, "\nThese bindings are in force; Envoy's ext_proc can call {grpc}:\n\n{}", first_lines(&lines));
     }
@@ -55,7 +56,8 @@ pub(super) fn banner(
     }
     if let Some(address) = members.first().and_then(|member| member.listen.resp) {
         let tls = if is_secure { format!(" --tls --cacert {}", ca.display()) } else { String::new() };
-        let (host, port) = (address.ip(), address.port());
+        let host = address.ip();
+        let port = address.port();
         let _ = writeln!(text, "\nCount with a Redis client:\n\n  redis-cli -h {host} -p {port}{tls} INCR visits");
     }
     if let Some(member) = members.first().filter(|_| !is_secure) {

@@ -46,7 +46,8 @@ impl Descendants {
                 children.entry(if !self.adopts && is_known() { own } else { parent }).or_default().push(id);
             }
         }
-        let (mut found, mut next) = (children.remove(&own).unwrap_or_default(), 0);
+        let mut found = children.remove(&own).unwrap_or_default();
+        let mut next = 0;
         while let Some(process) = found.get(next).copied() {
             found.extend(children.remove(&process).unwrap_or_default());
             next += 1;

@@ -133,7 +133,8 @@ impl<'a> Supervisor<'a> {
     async fn acquire(&mut self, client: &Client) -> Result<Lock, End> {
         let args = self.args;
         let own = || format!("{}-{}", rustix::system::uname().nodename().to_string_lossy(), Pid::as_raw(getppid()));
-        let (messages, name) = (self.messages.clone(), args.name.clone());
+        let messages = self.messages.clone();
+        let name = args.name.clone();
         let request = client
             .lock(&args.name)
             .domain(&args.domain)
@@ -169,7 +170,9 @@ impl<'a> Supervisor<'a> {
 
     /// Waits for the job and passes signals on. Ends the job before the lock ends.
     async fn guard(&mut self, mut job: Job, lock: &Lock) -> End {
-        let (mut stage, mut is_interrupted, mut checks_since_exit) = (Stage::Running, false, 0_u32);
+        let mut stage = Stage::Running;
+        let mut is_interrupted = false;
+        let mut checks_since_exit = 0_u32;
         // The command may have succeeded, while what it has left behind is ended.
         let mut cut_short = None;
         let args = self.args;

@@ -20,7 +20,8 @@ impl Panics {
     /// Observes all panics of this process from now on. They are still reported as usual.
     pub(super) fn watch() -> Self {
         let panics = Self::default();
-        let (watching, report) = (panics.clone(), std::panic::take_hook());
+        let watching = panics.clone();
+        let report = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             report(info);
             let at = info.location().map(ToString::to_string).unwrap_or_default();

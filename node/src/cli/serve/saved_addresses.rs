@@ -27,7 +27,9 @@ pub(super) async fn keep_saved(names: Arc<NameCache>, data_dir: PathBuf, volume:
         names.changed().await;
     }
     loop {
-        let (addresses, folder, volume) = (names.addresses(), data_dir.clone(), Arc::clone(&volume));
+        let addresses = names.addresses();
+        let folder = data_dir.clone();
+        let volume = Arc::clone(&volume);
         // A directory that has replaced this node's is not ours to write.
         let write = move || if volume.loss().is_some() { Ok(()) } else { write_addresses(&folder, addresses) };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {

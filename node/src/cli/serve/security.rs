@@ -94,7 +94,8 @@ fn file<T: Send + Sync + 'static>(
     parse: fn(&str) -> Result<T, InvalidCredentials>,
 ) -> Result<watch::Receiver<Arc<T>>, InvalidCredentials> {
     let name = path.file_name().ok_or_else(|| format!("{} is not a file", path.display()))?;
-    let (name, folder) = (name.to_string_lossy().into_owned(), path.parent().unwrap_or(Path::new("")));
+    let name = name.to_string_lossy().into_owned();
+    let folder = path.parent().unwrap_or(Path::new(""));
     let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
     security::watch(folder.to_owned(), vec![name.clone()], move |contents, _| {
         let content =

@@ -69,7 +69,8 @@ impl RunningNode {
             .map_err(|error| failure!("the node cannot start on {}: {error}", settings.data_dir.display()))?;
         let (stop_answering, stopped) = oneshot::channel();
         let service = on_tokio::service(Arc::clone(&node));
-        let (tls, refused) = (security.peers.clone(), security.refused.clone());
+        let tls = security.peers.clone();
+        let refused = security.refused.clone();
         let stopped = Box::pin(stopped.map(drop));
         let answering = tokio::spawn(transport::serve(raft, raft_connections_max, service, tls, refused, stopped));
         let saving = tokio::spawn(saved_addresses::keep_saved(names, settings.data_dir.clone(), volume));

@@ -138,7 +138,8 @@ fn entries_beyond_the_cache_are_read_from_their_files_and_damage_is_noticed() {
 #[test]
 fn small_entries_rarely_change_the_size_of_their_file_and_closing_removes_the_padding() {
     let (folder, file) = folder_with_log();
-    let (log, before) = (FileLog::open(folder.path()).unwrap(), on_disk(&folder));
+    let log = FileLog::open(folder.path()).unwrap();
+    let before = on_disk(&folder);
     let sizes = (10..110).map(|index| {
         log.write(Change::Append(vec![record(index)])).unwrap();
         flush(&log);
@@ -176,7 +177,8 @@ fn changes_that_contradict_the_log_are_refused_and_leave_no_trace() {
 #[test]
 fn changes_wait_while_too_many_bytes_are_not_flushed() {
     let folder = tempfile::tempdir().unwrap();
-    let (log, payload) = (FileLog::open(folder.path()).unwrap(), bytes::Bytes::from(vec![7; PAYLOAD_BYTES_MAX]));
+    let log = FileLog::open(folder.path()).unwrap();
+    let payload = bytes::Bytes::from(vec![7; PAYLOAD_BYTES_MAX]);
     for index in 0..5 {
         log.write(Change::Append(vec![Record { payload: payload.clone(), ..record(index) }])).unwrap();
     }
@@ -281,7 +283,8 @@ fn flipped_bit_before_valid_records_is_refused() {
 fn damaged_log_is_reported_with_file_offset_and_remedy() {
     let (folder, file) = folder_with_log();
     let mut bytes = fs::read(&file).unwrap();
-    let (eighth, ninth) = (bytes.len() - 2 * record_bytes(&record(8)), bytes.len() - record_bytes(&record(9)));
+    let eighth = bytes.len() - 2 * record_bytes(&record(8));
+    let ninth = bytes.len() - record_bytes(&record(9));
     bytes[eighth + 25] ^= 1;
     fs::write(&file, &bytes).unwrap();
     let refusal = refusal(&folder);

@@ -66,11 +66,13 @@ fn start(folder: &Path, node: u64) -> Result<StartState, String> {
     let identity = disk.identity.load().map_err(text)?;
     let boot = identity.as_ref().map_or(1, |identity| identity.boot + 1);
     let node = identity.as_ref().map_or(node, |identity| identity.node);
-    let (log, records) = (disk.log.state(), disk.log.read(0..u64::MAX, usize::MAX).map_err(text)?);
+    let log = disk.log.state();
+    let records = disk.log.read(0..u64::MAX, usize::MAX).map_err(text)?;
     disk.log.bind(node, boot).map_err(text)?;
     disk.snapshots.bind(node);
     let image = block_on(last(&*disk.snapshots)).map_err(text)?;
-    let (node, boot) = (identity.as_ref().map(|identity| identity.node), identity.map(|identity| identity.boot));
+    let node = identity.as_ref().map(|identity| identity.node);
+    let boot = identity.map(|identity| identity.boot);
     Ok(StartState { log, records, image, node, boot })
 }
 
@@ -106,7 +108,8 @@ fn write_history(folder: &Path, node: u64, starts: u64) {
         let identities = FileIdentityStore::open(folder).unwrap();
         log.bind(node, boot).unwrap();
         snapshots.bind(node);
-        let (cluster, name) = (Some(ClusterId(5)), format!("node-{node}"));
+        let cluster = Some(ClusterId(5));
+        let name = format!("node-{node}");
         let address = Some("10.0.0.1:50001".to_owned());
         identities
             .save(&Identity { node, name, boot, cluster, address, refused: None, promise: None, removed: false })
@@ -165,14 +168,16 @@ impl Counts {
 
 #[test]
 fn node_with_any_flipped_bit_starts_correctly_or_refuses() {
-    let (top, scratch) = (scratch(), scratch());
+    let top = scratch();
+    let scratch = scratch();
     write_history(top.path(), NODE, 2);
     let files = read_all(top.path());
     let folder = scratch.path().join("data");
     write_all(&folder, &files);
     let expected = [start(&folder, NODE).unwrap()];
     assert!(files.keys().filter(|path| path.extension().is_some_and(|kind| kind == "wal")).count() > 3);
-    let (mut all, mut flips) = (Counts::default(), 0);
+    let mut all = Counts::default();
+    let mut flips = 0;
     for (path, bytes) in &files {
         let mut of_file = Counts::default();
         write_all(&folder, &files);
@@ -256,7 +261,8 @@ fn tear_log(before: &Files, after: &Files, at: usize, tear: Tear) -> Files {
 
 #[test]
 fn crash_at_any_byte_of_the_last_writes_keeps_all_flushed_data() {
-    let (top, scratch) = (scratch(), scratch());
+    let top = scratch();
+    let scratch = scratch();
     write_history(top.path(), NODE, 2);
     let folder = scratch.path().join("data");
     let before = read_all(top.path());
@@ -313,8 +319,10 @@ fn crash_at_any_byte_of_the_last_writes_keeps_all_flushed_data() {
 #[test]
 fn power_failure_during_a_write_in_place_keeps_all_flushed_data() {
     const SECTOR: usize = 512;
-    let (scratch, mut counts) = (scratch(), Counts::default());
-    let (top, folder) = (scratch.path().join("top"), scratch.path().join("data"));
+    let scratch = scratch();
+    let mut counts = Counts::default();
+    let top = scratch.path().join("top");
+    let folder = scratch.path().join("data");
     for shift in (0..SECTOR).step_by(if std::env::var_os("NIGHTLY").is_some() { 1 } else { 11 }) {
         write_all(&top, &Files::new());
         write_history(&top, NODE, 1);
@@ -362,13 +370,15 @@ fn power_failure_during_a_write_in_place_keeps_all_flushed_data() {
 /// After a power failure the mark may lag behind what was acknowledged.
 #[test]
 fn flipped_bit_before_valid_records_is_refused_without_the_mark() {
-    let (top, scratch) = (scratch(), scratch());
+    let top = scratch();
+    let scratch = scratch();
     write_history(top.path(), NODE, 1);
     let log = FileLog::open(&top.path().join("log")).unwrap();
     let next = log.state().last.unwrap().index + 1;
     log.write(Change::Append(records(3, next..next + 20))).unwrap();
     flush(&log);
-    let (mut files, folder) = (read_all(top.path()), scratch.path().join("data"));
+    let mut files = read_all(top.path());
+    let folder = scratch.path().join("data");
     files.remove(Path::new("log/flushed"));
     let path = files.keys().rfind(|path| path.extension().is_some_and(|kind| kind == "wal")).unwrap().clone();
     let last_record = files[&path].iter().rposition(|byte| *byte != 0).unwrap() - 80;
@@ -382,7 +392,8 @@ fn flipped_bit_before_valid_records_is_refused_without_the_mark() {
 
 #[test]
 fn crash_while_the_identity_is_replaced_keeps_the_old_one() {
-    let (top, scratch) = (scratch(), scratch());
+    let top = scratch();
+    let scratch = scratch();
     write_history(top.path(), NODE, 1);
     let folder = scratch.path().join("data");
     let before = read_all(top.path());
@@ -401,14 +412,16 @@ fn crash_while_the_identity_is_replaced_keeps_the_old_one() {
 /// One snapshot is created by this node, the other one is received from another node.
 #[test]
 fn crash_while_two_snapshots_are_written_keeps_the_last_complete_one() {
-    let (top, scratch) = (scratch(), scratch());
+    let top = scratch();
+    let scratch = scratch();
     write_history(top.path(), NODE, 1);
     let folder = scratch.path().join("data");
     write_all(&folder, &read_all(top.path()));
     let old = start(&folder, NODE).unwrap();
     let snapshots = FileSnapshotStore::open(top.path()).unwrap();
     snapshots.bind(NODE);
-    let (mut at, mut previous) = (old.clone(), read_all(top.path()));
+    let mut at = old.clone();
+    let mut previous = read_all(top.path());
     let mut points = 0;
     // Moves the folder from its previous state to the current one. Each file passes through every length in between,
     // first filled with zeros and then with its content.
@@ -458,7 +471,8 @@ fn crash_while_two_snapshots_are_written_keeps_the_last_complete_one() {
 
 #[test]
 fn node_with_any_file_missing_or_empty_starts_correctly_or_refuses() {
-    let (top, scratch) = (scratch(), scratch());
+    let top = scratch();
+    let scratch = scratch();
     write_history(top.path(), NODE, 2);
     let files = read_all(top.path());
     let folder = scratch.path().join("data");
@@ -487,11 +501,16 @@ fn node_with_any_file_missing_or_empty_starts_correctly_or_refuses() {
 
 #[test]
 fn files_of_another_node_or_an_earlier_time_are_refused() {
-    let (top, foreign, earlier, scratch) = (scratch(), scratch(), scratch(), scratch());
+    let top = scratch();
+    let foreign = scratch();
+    let earlier = scratch();
+    let scratch = scratch();
     write_history(top.path(), NODE, 4);
     write_history(foreign.path(), NODE + 1, 4);
     write_history(earlier.path(), NODE, 2);
-    let (files, foreign, earlier) = (read_all(top.path()), read_all(foreign.path()), read_all(earlier.path()));
+    let files = read_all(top.path());
+    let foreign = read_all(foreign.path());
+    let earlier = read_all(earlier.path());
     let folder = scratch.path().join("data");
     let mut counts = Counts::default();
     let mut assert_refused = |files: &Files, case: &str| {

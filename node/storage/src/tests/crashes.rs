@@ -99,7 +99,8 @@ impl Explorer {
 fn flush_sites(folder: &Path) -> BTreeSet<Site> {
     let mut sites = BTreeSet::new();
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
-        let (name, path) = (entry.file_name().into_string().unwrap(), entry.path());
+        let name = entry.file_name().into_string().unwrap();
+        let path = entry.path();
         if name.starts_with('.') || ["tests", "tests.rs", "file_system.rs"].contains(&name.as_str()) {
             continue;
         }
@@ -117,7 +118,8 @@ fn flush_sites(folder: &Path) -> BTreeSet<Site> {
 
 #[test]
 fn crash_at_any_call_loses_nothing_acknowledged_and_each_flush_is_needed_for_that() {
-    let (root, mut disk) = (scratch(), DiskModel::default());
+    let root = scratch();
+    let mut disk = DiskModel::default();
     let life = life_of_a_node(root.path());
     let mut removals = 0;
     for event in &life {
@@ -132,7 +134,8 @@ fn crash_at_any_call_loses_nothing_acknowledged_and_each_flush_is_needed_for_tha
     let mut explorer =
         Explorer { root, starts: HashMap::new(), restarts: HashMap::new(), skipped: None, power_failures: 0 };
     assert_eq!(explorer.explore(&life), Ok(()));
-    let (failures, different) = (explorer.power_failures, explorer.starts.len());
+    let failures = explorer.power_failures;
+    let different = explorer.starts.len();
 
     let sites = flush_sites(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
     for event in life.iter().chain(explorer.restarts.values().flat_map(|events| events.iter())) {
@@ -152,7 +155,9 @@ fn crash_at_any_call_loses_nothing_acknowledged_and_each_flush_is_needed_for_tha
 
 #[test]
 fn sector_lost_with_the_power_is_refused_once_the_running_log_has_flushed_its_mark() {
-    let (root, after, mut disk) = (scratch(), scratch(), DiskModel::default());
+    let root = scratch();
+    let after = scratch();
+    let mut disk = DiskModel::default();
     assert_eq!(LogOptions::of(root.path()).mark_delay, Duration::from_secs(1));
     let recorder = Recorder::start(root.path());
     let log = FileLog::open(root.path()).unwrap();

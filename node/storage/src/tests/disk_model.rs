@@ -63,7 +63,8 @@ impl Tree {
                 }
             }
             Change::Sector(file, offset, bytes) => {
-                let (file, end) = (Rc::make_mut(self.files.get_mut(file).unwrap()), offset + bytes.len());
+                let file = Rc::make_mut(self.files.get_mut(file).unwrap());
+                let end = offset + bytes.len();
                 file.bytes.resize(file.bytes.len().max(end), 0);
                 file.bytes[*offset..end].copy_from_slice(bytes);
                 file.length = file.length.max(end as u64);
@@ -78,7 +79,8 @@ impl Tree {
 
     /// Each folder precedes what is in it.
     fn paths(&self) -> Vec<(PathBuf, Inode)> {
-        let (mut paths, mut next) = (vec![(PathBuf::new(), 0)], 0);
+        let mut paths = vec![(PathBuf::new(), 0)];
+        let mut next = 0;
         while let Some((path, folder)) = paths.get(next).cloned() {
             let children = self.names.iter().filter(|((parent, _), _)| *parent == folder);
             paths.extend(children.map(|((_, name), inode)| (path.join(name), *inode)));

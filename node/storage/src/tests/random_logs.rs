@@ -63,7 +63,8 @@ fn files(folder: &Path) -> Vec<(u64, Vec<u8>)> {
 #[test]
 fn random_changes_give_the_same_entries_and_the_same_files_as_in_earlier_releases() {
     for seed in 0..20 {
-        let (own, other) = (super::scratch(), super::scratch());
+        let own = super::scratch();
+        let other = super::scratch();
         let mut random = StdRng::seed_from_u64(seed);
         for boot in 1..=5 {
             let log = FileLog::open_with(own.path(), CHUNK_BYTES_MAX.into()).unwrap();

@@ -77,7 +77,8 @@ impl Encode for StoredVote {
 
 impl Decode for StoredVote {
     fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        let (term, node) = (u64::decode(&mut r)?, u64::decode(&mut r)?);
+        let term = u64::decode(&mut r)?;
+        let node = u64::decode(&mut r)?;
         Ok(Self(Vote { term, node, committed: bool::decode(&mut r)? }))
     }
 }

@@ -85,7 +85,8 @@ fn missing_or_foreign_file_ends_the_entries_and_the_loss_is_known() {
 
 #[test]
 fn lost_truncation_never_joins_the_entries_of_two_histories() {
-    let (old, new) = (records(1, 0..4), records(2, 2..6));
+    let old = records(1, 0..4);
+    let new = records(2, 2..6);
     let (root, files) = written(
         4096,
         [Change::Append(old.clone()), Change::TruncateAfter(Some(id(1, 1))), Change::Append(new.clone())],

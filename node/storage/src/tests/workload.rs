@@ -142,8 +142,8 @@ impl Process {
     }
 
     fn snapshot(&mut self, number: u8) {
-        let (image, bytes) =
-            (RUNTIME.block_on(self.disk.snapshots.begin()).unwrap(), Bytes::from(vec![number + 1; 600]));
+        let image = RUNTIME.block_on(self.disk.snapshots.begin()).unwrap();
+        let bytes = Bytes::from(vec![number + 1; 600]);
         RUNTIME.block_on(image.clone().append(bytes.clone())).unwrap();
         self.history.note(Event::Flushed(format!("{DATA}/snapshot.{number}.tmp").into()));
         self.stored.snapshot = Some(bytes);

@@ -53,7 +53,8 @@ mod tests {
         });
         let desired = validate(&serde_json::from_value(cluster).unwrap()).unwrap();
         let wanted = DesiredKeys { node: desired.key().node(), is_encrypted: true, rotate: None, issued: None };
-        let (keys, now) = (Keys::new("u", &wanted).unwrap(), SystemTime::now());
+        let keys = Keys::new("u", &wanted).unwrap();
+        let now = SystemTime::now();
         let first = secret(&desired, &keys, None, now).unwrap();
         let certificate = String::from_utf8(first.data.as_ref().unwrap()["tls.crt"].0.clone()).unwrap();
         assert_eq!(Issued::read_pem(&certificate).unwrap().identity, Some(wanted.node.with_part(Part::Operator)));

@@ -212,7 +212,8 @@ fn job_spec(
 
 fn pod_metadata(desired: &DesiredCluster) -> ObjectMeta {
     let template = &desired.spec.pod_template;
-    let (mut labels, mut annotations) = (template.labels.clone(), template.annotations.clone());
+    let mut labels = template.labels.clone();
+    let mut annotations = template.annotations.clone();
     if let Some(backup) = &desired.spec.backup {
         labels.extend(backup.pod_labels.clone());
         annotations.extend(backup.pod_annotations.clone());

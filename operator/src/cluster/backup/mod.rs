@@ -167,7 +167,8 @@ impl Backups<'_> {
     }
 
     async fn warning(self, results::Stuck { kind, object, since }: results::Stuck<'_>) -> Option<String> {
-        let (name, uid) = (object.name.as_deref()?, object.uid.as_deref());
+        let name = object.name.as_deref()?;
+        let uid = object.uid.as_deref();
         let warning = latest_warning(self.context, Involved { kind, namespace: &self.desired.namespace, name, uid });
         warning.await.filter(|warning| warning.time >= Some(since)).map(|warning| warning.to_string())
     }
@@ -208,7 +209,8 @@ impl Backups<'_> {
     /// status of a `CronJob` just when its Job triggers a reconciliation.
     async fn apply<K: Namespaced + Serialize>(self, object: K, found: Option<&K>) -> Result<Option<K>, String> {
         let mut object = with_hash(object);
-        let (key, name) = (self.desired.key(), object.name_any());
+        let key = self.desired.key();
+        let name = object.name_any();
         let intent = Intent::of(&K::kind(&()), &name, &object);
         if self.records.with(&key, |record| record.applied.is_current(&intent, found.map(K::meta))) {
             return Ok(found.cloned());

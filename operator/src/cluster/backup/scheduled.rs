@@ -129,7 +129,8 @@ async fn check_starts(
 }
 
 fn schedule_of(cron_job: &CronJob, now: Timestamp) -> Result<Schedule, String> {
-    let (text, zone) = (&cron_job.spec.schedule, cron_job.spec.time_zone.as_deref().unwrap_or("UTC"));
+    let text = &cron_job.spec.schedule;
+    let zone = cron_job.spec.time_zone.as_deref().unwrap_or("UTC");
     let zone = TimeZoneDatabase::bundled().get(zone).map_err(|_| {
         format!("spec.backup.timeZone: {zone:?} is not a known time zone; give an IANA name such as Europe/Berlin")
     })?;

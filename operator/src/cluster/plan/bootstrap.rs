@@ -100,7 +100,8 @@ impl ClusterPlanner<'_> {
 
     /// The numbers of the claims that belong to a cluster according to their annotation or their node, with its id.
     fn claims_with_cluster(&self) -> impl Iterator<Item = (usize, &str)> {
-        let (pods, claims) = (self.state.pods.iter(), self.state.claims.iter());
+        let pods = self.state.pods.iter();
+        let claims = self.state.claims.iter();
         let nodes = pods.filter_map(|(ordinal, pod)| Some((*ordinal, pod.node.as_ref()?.cluster.as_deref()?)));
         nodes.chain(claims.filter_map(|(ordinal, claim)| Some((*ordinal, claim.cluster.as_deref()?))))
     }

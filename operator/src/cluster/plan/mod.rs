@@ -106,7 +106,8 @@ impl<'a> ClusterPlanner<'a> {
     /// While an object of someone else has a name that the cluster needs, nothing is changed.
     fn name_conflict(&self) -> Option<Plan> {
         let conflict = self.state.name_conflict.as_ref()?;
-        let (object, operation) = (&conflict.object, self.state.operation);
+        let object = &conflict.object;
+        let operation = self.state.operation;
         let what = match conflict.ownership {
             Ownership::Ours => return None,
             Ownership::Predecessor => {

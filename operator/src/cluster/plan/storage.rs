@@ -58,7 +58,8 @@ impl ClusterPlanner<'_> {
     /// Applies a corrected size or class while no volume exists; `None` as soon as any claim may have data. Deletes the
     /// pods, the claims and the `StatefulSet`. The outdated template goes last, so an interrupted operator continues.
     pub(super) fn change_storage(&self) -> Option<Plan> {
-        let (template, storage) = (self.state.claim_template.as_ref()?, &self.desired.spec.storage);
+        let template = self.state.claim_template.as_ref()?;
+        let storage = &self.desired.spec.storage;
         let size = storage.size.value();
         // The template of a cluster whose volumes have grown is too small, and works all the same.
         let is_size_outdated = template.size_bytes > size || template.size_bytes < size && !self.state.was_bootstrapped;
@@ -66,7 +67,8 @@ impl ClusterPlanner<'_> {
         if !is_outdated || self.state.claims.values().any(|claim| !claim.is_blank || claim.cluster.is_some()) {
             return None;
         }
-        let (names, reason) = (&self.desired.names, Reason::ChangingStorage);
+        let names = &self.desired.names;
+        let reason = Reason::ChangingStorage;
         let plan = Plan::new(self.state.operation, 0, reason);
         if self.state.replicas != Some(0) || !self.state.pods.is_empty() {
             return Some(plan.waiting(reason, "the pods to be deleted"));

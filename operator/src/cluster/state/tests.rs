@@ -109,7 +109,9 @@ fn objects_and_responses_are_combined_to_one_state() {
 
 #[test]
 fn leader_with_the_higher_term_counts_and_a_follower_does_not() {
-    let (old, new, follower) = (answer("10", Some("10"), 7), answer("11", Some("11"), 8), answer("12", Some("10"), 9));
+    let old = answer("10", Some("10"), 7);
+    let new = answer("11", Some("11"), 8);
+    let follower = answer("12", Some("10"), 9);
     let all = answers(&[("edge-0", &old), ("edge-1", &new), ("edge-2", &follower)]);
     let follower = Observation { answers: all[2..].to_vec(), ..Observation::default() };
     let membership = state(&Observation { answers: all, ..Observation::default() }).membership;
@@ -136,7 +138,8 @@ fn lagging_member_is_healthy_again_only_well_below_the_bound() {
 
 #[test]
 fn node_that_was_removed_from_the_membership_is_retired() {
-    let (leader, gone) = (answer("10", Some("10"), 7), answer("99", None, 7));
+    let leader = answer("10", Some("10"), 7);
+    let gone = answer("99", None, 7);
     let pods = vec![read(json!({"metadata": {"name": "edge-2", "uid": "p2"}}))];
     let retired = |all: &[(&str, &ClusterAnswer)]| {
         let state = state(&Observation { pods: pods.clone(), answers: answers(all), ..Observation::default() });

@@ -165,14 +165,16 @@ impl BindingReconciler {
         stored: &'a StoredBindings,
         older_version: Option<&'a str>,
     ) -> BindingPlanner<'a> {
-        let (admission, labels) = (inputs.cluster.policies.admission, inputs.cluster.policies.labels);
+        let admission = inputs.cluster.policies.admission;
+        let labels = inputs.cluster.policies.labels;
         BindingPlanner { admission, labels, stored, owners: &inputs.owners, refusals: &self.refusals, older_version }
     }
 
     /// The stored bindings to delete whose resources do not name this cluster.
     async fn departed(&mut self, inputs: &BindingInputs<'_>, stored: &StoredBindings) -> BTreeSet<PolicyName> {
         let &ClusterInputs { key, context, cache, .. } = inputs.cluster;
-        let (mut departed, mut deleted) = (BTreeSet::new(), BTreeSet::new());
+        let mut departed = BTreeSet::new();
+        let mut deleted = BTreeSet::new();
         let named: BTreeSet<_> = inputs.bindings.iter().map(|binding| &binding.name).collect();
         for (name, row) in stored.all_own().filter(|(name, _)| !named.contains(name) && !self.retained.contains(name)) {
             let resource = cache.bindings().find(name);
@@ -217,7 +219,8 @@ impl BindingReconciler {
             let unchanged = self.stored.iter().flat_map(StoredBindings::all_own);
             bindings.extend(unchanged.filter(|(name, _)| !changed.contains(name)).map(|(_, row)| row.document()));
         }
-        let (owner, cluster_id) = (Some(Owner::Operator), Some(view.cluster_id.clone()));
+        let owner = Some(Owner::Operator);
+        let cluster_id = Some(view.cluster_id.clone());
         let set = BindingSet { owner, cluster_id, bindings, prune: Some(!delete.is_empty()) };
         heartbeat.beat();
         let result = context.limiters.apply_bindings(&view.newest, &set).await;
@@ -274,7 +277,8 @@ impl BindingReconciler {
             domains.entry(&policy.domain).or_default().push(policy);
         }
         let unsent: BTreeSet<_> = plan.put.iter().map(|binding| &binding.name).collect();
-        let (mut all, mut is_done) = (ClusterDeliveries::new(), plan.delete.is_empty() && unsent.is_empty());
+        let mut all = ClusterDeliveries::new();
+        let mut is_done = plan.delete.is_empty() && unsent.is_empty();
         for summary in &inputs.bindings {
             let row = self.stored.as_ref().and_then(|stored| stored.own(&summary.name));
             let delivery = match (plan.verdicts.get(&summary.name), row, &summary.content) {

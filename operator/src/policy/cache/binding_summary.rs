@@ -71,7 +71,8 @@ impl Summary for BindingSummary {
     const NAMESPACE_BYTES_MAX: usize = 48 << 20;
 
     fn new(resource: &BindingObject) -> Self {
-        let (name, spec) = (name_of(&resource.metadata), &resource.spec);
+        let name = name_of(&resource.metadata);
+        let spec = &resource.spec;
         let cluster = ClusterKey::referenced(spec.cluster_ref.as_ref(), &name.namespace);
         Self {
             name,

@@ -205,7 +205,8 @@ impl<S: Summary> Index<S> {
     /// is left to the watch, which reports it.
     pub fn record_write(&mut self, written: S) {
         let Some(entry) = self.entry(written.name()) else { return };
-        let (old, new) = (entry.summary.version(), written.version());
+        let old = entry.summary.version();
+        let new = written.version();
         if (old.uid, old.generation) == (new.uid, new.generation) && old.number < new.number {
             let entry =
                 IndexEntry { summary: Arc::new(entry.summary.with_status_of(written)), is_stale: entry.is_stale };

@@ -25,10 +25,12 @@ impl NamespaceLabels {
 
     /// Applies an event. Returns the namespace if it is new or its labels have changed.
     pub fn apply(&self, event: Event<Namespace>) -> Option<String> {
-        let (mut labels, mut stale) = (self.labels.lock(), self.stale.lock());
+        let mut labels = self.labels.lock();
+        let mut stale = self.stale.lock();
         match event {
             Event::Apply(namespace) | Event::InitApply(namespace) => {
-                let (name, now) = (namespace.name_any(), Arc::new(namespace.metadata.labels.unwrap_or_default()));
+                let name = namespace.name_any();
+                let now = Arc::new(namespace.metadata.labels.unwrap_or_default());
                 stale.remove(&name);
                 return (labels.insert(name.clone(), Arc::clone(&now)) != Some(now)).then_some(name);
             }

@@ -21,21 +21,25 @@ const PAGE_BYTES_MAX: usize = 8 << 20;
 
 /// A client that enlarges the pages of lists with a `limit` of [`PAGE_SIZE_MIN`]. kube's watcher has only a fixed size.
 pub fn with_growing_pages(client: Client) -> Client {
-    let (namespace, size) = (client.default_namespace().to_owned(), Arc::new(AtomicUsize::new(PAGE_SIZE_MIN.into())));
+    let namespace = client.default_namespace().to_owned();
+    let size = Arc::new(AtomicUsize::new(PAGE_SIZE_MIN.into()));
     let send = move |request| {
-        let (client, size) = (client.clone(), Arc::clone(&size));
+        let client = client.clone();
+        let size = Arc::clone(&size);
         async move { send(&client, request, &size).await }
     };
     Client::new(tower::service_fn(send), namespace)
 }
 
 async fn send(client: &Client, request: Request<Body>, size: &AtomicUsize) -> Result<Response<Body>, BoxError> {
-    let (smallest, uri) = (usize::from(PAGE_SIZE_MIN), request.uri().to_string());
+    let smallest = usize::from(PAGE_SIZE_MIN);
+    let uri = request.uri().to_string();
     let limit = format!("limit={smallest}");
     if request.method() != Method::GET || !uri.split(['?', '&']).any(|parameter| parameter == limit) {
         return Ok(client.send(request).await?);
     }
-    let (head, mut count) = (request.into_parts().0, size.load(Ordering::Relaxed));
+    let head = request.into_parts().0;
+    let mut count = size.load(Ordering::Relaxed);
     loop {
         let mut page = Request::from_parts(head.clone(), Body::empty());
         *page.uri_mut() = uri.replacen(&limit, &format!("limit={count}"), 1).parse()?;

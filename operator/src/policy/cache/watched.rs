@@ -47,15 +47,16 @@ pub trait Summary: Clone + Debug + PartialEq + Send + Sync + 'static {
 
     /// The metadata that identifies the resource.
     fn metadata(&self) -> ObjectMeta {
-        let (PolicyName { namespace, name }, uid) = (self.name().clone(), self.version().uid.map(ToOwned::to_owned));
+        let PolicyName { namespace, name } = self.name().clone();
+        let uid = self.version().uid.map(ToOwned::to_owned);
         ObjectMeta { namespace: Some(namespace), name: Some(name), uid, ..ObjectMeta::default() }
     }
 
     /// The resource as an Event names it.
     fn reference(&self) -> ObjectReference {
         let ObjectMeta { namespace, name, uid, .. } = self.metadata();
-        let (api_version, kind) =
-            (Self::Resource::api_version(&()).into_owned(), Self::Resource::kind(&()).into_owned());
+        let api_version = Self::Resource::api_version(&()).into_owned();
+        let kind = Self::Resource::kind(&()).into_owned();
         ObjectReference {
             api_version: Some(api_version),
             kind: Some(kind),

@@ -78,7 +78,9 @@ impl ClientSecrets {
     pub fn new(has_ca: bool, tokens: &str) -> Self {
         let permission = |(_, line): (usize, &str)| {
             let mut words = line.split_whitespace();
-            let (client, roles, secret) = (words.next()?.to_owned(), words.next()?, words.next()?);
+            let client = words.next()?.to_owned();
+            let roles = words.next()?;
+            let secret = words.next()?;
             let has = |role: &str| roles.split(',').any(|it| it.eq_ignore_ascii_case(role));
             let domains = words.flat_map(|word| word.split(',')).filter(|domain| !domain.is_empty());
             (secret.eq_ignore_ascii_case("cert") && has("decide")).then(|| Permission {

@@ -166,7 +166,8 @@ mod tests {
         let verdict = |validation: Value, trusted, now| {
             files.verdict_of_proxies(&serde_json::from_value(validation).unwrap(), trusted, now)
         };
-        let (host, both) = (json!({ "hostname": "edge.shop.svc" }), [other.certificate(), ours.certificate()].concat());
+        let host = json!({ "hostname": "edge.shop.svc" });
+        let both = [other.certificate(), ours.certificate()].concat();
         let named = |name: Value| json!({ "hostname": "edge", "subjectAltNames": [name] });
         let ca = Some(ours.certificate());
         for (validation, trusted, expected) in [
@@ -190,7 +191,8 @@ mod tests {
     fn nodes_refuse_another_cluster_another_ca_and_an_expired_certificate() {
         let [ours, other] = [(); 2].map(|()| Authority::new("edge").unwrap());
         let certificate = issue(&ours, "quorate://shop/edge/node");
-        let (files, now) = (NodeFiles { certificate: &certificate, authorities: ours.certificate() }, UnixTime::now());
+        let files = NodeFiles { certificate: &certificate, authorities: ours.certificate() };
+        let now = UnixTime::now();
         let [client, stranger] = [&ours, &other].map(|it| issue(it, "quorate://shop/edge/client/envoy"));
         assert_eq!(files.verdict_of_nodes(&client, now), Verdict::Accepted(Some("envoy".to_owned())));
         assert_eq!(files.verdict_of_nodes(&certificate, now), Verdict::Accepted(None));

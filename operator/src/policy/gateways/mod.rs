@@ -161,7 +161,8 @@ impl GatewayReconciler<'_> {
 
     /// `None` until every watch has listed or failed: what is not listed yet would look missing.
     fn plan(&self) -> Option<GatewayPlan> {
-        let (context, cache) = (self.context, self.cache);
+        let context = self.context;
+        let cache = self.cache;
         let proxy_namespace = context.proxy_namespace.as_deref();
         let has_tried = |scope: Option<&str>| proxy_namespace.is_none() || cache.gateways().has_tried(scope);
         let namespaces = &context.namespaces;
@@ -279,7 +280,8 @@ impl GatewayReconciler<'_> {
     }
 
     async fn write(&mut self, writes: Vec<(ObjectKey, ObjectWrite)>) {
-        let (context, cache) = (self.context, self.cache);
+        let context = self.context;
+        let cache = self.cache;
         let one = |(key, write): (ObjectKey, ObjectWrite)| async move {
             let result = write::write(context, cache, &key, &write).await;
             (key, write, result)

@@ -174,7 +174,8 @@ impl<'a> GatewayPlanner<'a> {
 
     /// The cluster of the binding, if it exists and is known to admit the binding.
     fn admitting_cluster(&self, binding: &BindingSummary) -> Option<&'a ClusterFacts> {
-        let (namespace, cluster) = (&binding.name.namespace, self.inputs.clusters.get(binding.cluster.as_ref()?)?);
+        let namespace = &binding.name.namespace;
+        let cluster = self.inputs.clusters.get(binding.cluster.as_ref()?)?;
         let labels = self.inputs.labels.of(namespace);
         cluster.admission.check(namespace, labels.as_deref(), Some(binding.domain.as_deref()?)).ok()?;
         Some(cluster)

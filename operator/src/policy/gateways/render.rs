@@ -46,7 +46,8 @@ impl Owner {
     }
 
     pub fn definition_of_bindings(uid: &str) -> Self {
-        let (api_version, kind) = ("apiextensions.k8s.io/v1", "CustomResourceDefinition");
+        let api_version = "apiextensions.k8s.io/v1";
+        let kind = "CustomResourceDefinition";
         Self { api_version, kind, name: BINDINGS_DEFINITION.to_owned(), uid: Some(uid.to_owned()) }
     }
 }

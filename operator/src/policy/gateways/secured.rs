@@ -84,8 +84,10 @@ fn missing_step_of_gateway(
     binding: &Binding,
     gateway: &ObjectSummary<Gateway>,
 ) -> Option<MissingStep> {
-    let (clients, known) = (cluster.resource.spec.clients.as_ref()?, cluster.secrets.as_ref());
-    let (tls, tokens) = (clients.tls_secret_name.as_ref()?, clients.tokens_secret_name.as_ref());
+    let clients = cluster.resource.spec.clients.as_ref()?;
+    let known = cluster.secrets.as_ref();
+    let tls = clients.tls_secret_name.as_ref()?;
+    let tokens = clients.tokens_secret_name.as_ref();
     let name = policy_ref(&gateway.name);
     if tokens.is_some() && known.is_some_and(|known| !known.has_ca) {
         let step = format!("add ca.crt, the CA of the gateway's client certificate, to Secret {tls}");
@@ -106,7 +108,8 @@ fn missing_step_of_gateway(
         // A route to any other backend with TLS has the same effect.
         return Some(MissingStep { is_certain: false, ..MissingStep::of_secured(&step) });
     }
-    let (tokens, known) = (tokens?, known?);
+    let tokens = tokens?;
+    let known = known?;
     let client = match verdict {
         Some(Verdict::Accepted(None)) => {
             let ClusterKey { namespace, name: cluster } = ClusterKey::of(&*cluster.resource);

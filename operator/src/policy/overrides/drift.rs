@@ -70,7 +70,8 @@ async fn read_expired(
 }
 
 async fn list(node: &NodeCalls<'_>, namespace: &str) -> Result<OverridesByName, CallError> {
-    let (mut overrides, mut after) = (OverridesByName::new(), None);
+    let mut overrides = OverridesByName::new();
+    let mut after = None;
     loop {
         node.heartbeat.beat();
         let page = node.context.limiters.overrides(node.target, namespace, after.as_deref()).await?;

@@ -52,7 +52,8 @@ struct PutQueue {
 impl OverridePusher<'_> {
     /// Deletes first, which frees capacity. Then the namespaces take turns.
     pub async fn send(&mut self, writes: Vec<(PolicyName, OverrideWrite)>) -> Result<(), CallError> {
-        let (mut deletes, mut puts) = (Vec::new(), BTreeMap::<String, Vec<_>>::new());
+        let mut deletes = Vec::new();
+        let mut puts = BTreeMap::<String, Vec<_>>::new();
         for (name, write) in writes {
             match write {
                 OverrideWrite::Put(summary) => puts.entry(name.namespace).or_default().push(summary),
@@ -81,7 +82,9 @@ impl OverridePusher<'_> {
     }
 
     async fn put_next(&mut self, queue: &mut PutQueue) -> Result<(), CallError> {
-        let (mut batch, mut documents, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut documents = Vec::new();
+        let mut bytes = 0;
         while batch.len() < queue.batch_size
             && bytes < BATCH_BYTES_MAX
             && let Some(summary) = queue.overrides.pop_front()
@@ -177,7 +180,8 @@ impl OverridePusher<'_> {
         else {
             return None;
         };
-        let (limiters, target) = (&self.node.context.limiters, self.node.target);
+        let limiters = &self.node.context.limiters;
+        let target = self.node.target;
         let mut culprits = BTreeMap::new();
         for (position, why) in faults.iter().filter_map(entry_of) {
             let name = &batch.get(position)?.name;

@@ -51,7 +51,8 @@ pub struct StoredOverride {
 impl StoredOverride {
     /// `definition` may lack a part of its conditions.
     pub fn new(definition: &QuotaOverride, digest: u64, match_digest: u64) -> Self {
-        let (policy, expires_at) = (definition.policy.as_str().into(), definition.expires_at);
+        let policy = definition.policy.as_str().into();
+        let expires_at = definition.expires_at;
         Self {
             digest: Some(digest),
             match_digest,

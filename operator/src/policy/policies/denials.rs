@@ -58,7 +58,8 @@ impl DenialCounts {
         if pods.is_empty() || self.polled.is_some_and(|polled| polled.elapsed() < REFRESH) {
             return ChangedNames::default();
         }
-        let (mut names, was_complete) = (self.counted(), self.is_complete());
+        let mut names = self.counted();
+        let was_complete = self.is_complete();
         self.polled = Some(Instant::now());
         self.current_pods = pods.iter().map(|target| target.pod.clone()).collect();
         let answers = join_all(pods.iter().map(|target| limiters.denied(target))).await;

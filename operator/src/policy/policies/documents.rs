@@ -32,7 +32,8 @@ pub async fn new_documents(context: &Context, heartbeat: &Heartbeat, changes: &C
     };
     let policies: Vec<_> = changes.values().filter_map(new_version).collect();
     let mut results = stream::iter(policies).map(|policy| document(context, policy)).buffer_unordered(READS_MAX);
-    let (mut documents, mut problem) = (Documents::new(), None);
+    let mut documents = Documents::new();
+    let mut problem = None;
     while let Some(result) = results.next().await {
         heartbeat.beat();
         match result {
@@ -53,7 +54,8 @@ async fn document(context: &Context, policy: Arc<PolicySummary>) -> Result<(Poli
 
 /// Reads exactly this version: another one has not been checked.
 async fn read(context: &Context, policy: &PolicySummary) -> Result<String, String> {
-    let (name, what) = (&policy.name, format!("{KIND} {}", policy_ref(&policy.name)));
+    let name = &policy.name;
+    let what = format!("{KIND} {}", policy_ref(&policy.name));
     // A list of one needs no further permission, and costs the API server the same as a get.
     let one = ListParams::default().fields(&format!("metadata.name={}", name.name));
     let listed = context.api::<PolicyObject>(Some(&name.namespace)).list(&one).await;

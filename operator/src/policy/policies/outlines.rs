@@ -84,7 +84,8 @@ mod tests {
         };
         (0..10).for_each(|number| outlines.add(large(&format!("a/p{number}"))));
         outlines.add(large("b/p"));
-        let (last, other) = (outlines.limits_of(&name("a/p9")).unwrap(), outlines.limits_of(&name("b/p")).unwrap());
+        let last = outlines.limits_of(&name("a/p9")).unwrap();
+        let other = outlines.limits_of(&name("b/p")).unwrap();
         assert_eq!((last.limits.len(), last.overrides.len(), other.overrides.len()), (16, 0, 256));
         assert_eq!(last.count_by, other.count_by, "an empty list would mean one counter for everybody");
         assert!(outlines.whole().all(|policy| policy.overrides.len() == 256));

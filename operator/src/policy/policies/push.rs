@@ -198,7 +198,8 @@ impl PolicyPusher {
             Ok(PolicyChanged { revision }) => {
                 tracing::debug!(target: LOG_TARGET, cluster = %view.cluster_id, revision, policies = names.len(), "sent");
                 for (name, _) in changes.iter().filter(|(_, change)| **change == Change::Disable) {
-                    let (cluster, policy) = (&view.cluster_id, policy_ref(name));
+                    let cluster = &view.cluster_id;
+                    let policy = policy_ref(name);
                     tracing::info!(target: LOG_TARGET, %cluster, policy, "disabled; its counters are kept");
                 }
                 self.announced_deletions.clear();

@@ -82,7 +82,8 @@ pub fn policy_status(
     denied: DeniedRequests,
     now: &Time,
 ) -> PolicyStatusUpdate {
-    let (current, findings) = (policy.status.as_ref(), findings(policy, state));
+    let current = policy.status.as_ref();
+    let findings = findings(policy, state);
     let mut status = QuotaPolicyStatus {
         observed_generation: policy.generation,
         limits: Some(policy.limits.clone()).filter(|text| !text.is_empty()),
@@ -200,7 +201,8 @@ fn enforcement(
             (True, Reason::OnEveryMember, message)
         }
         Some(members) => {
-            let (enforcing, live) = (members.enforcing(revision), members.count());
+            let enforcing = members.enforcing(revision);
+            let live = members.count();
             let message = format!("{enforcing} of {live} live members enforce the policy since revision {revision}");
             (False, Reason::Spreading, message)
         }

@@ -48,7 +48,8 @@ impl StoredPolicy {
         let parse = |spec| Policy::try_from(&PolicyDocument::new(row.metadata.clone(), spec)).ok();
         if let Some(policy) = serde_json::from_str(row.spec.get()).ok().and_then(parse) {
             let (Fingerprint { digest, size, .. }, _) = Fingerprint::of(&policy);
-            let (domain, is_disabled) = (Some(policy.domain.clone()), policy.enforcement == Enforcement::Disabled);
+            let domain = Some(policy.domain.clone());
+            let is_disabled = policy.enforcement == Enforcement::Disabled;
             return (Self { revision: row.revision, digest: Some(digest), size, domain, is_disabled }, Some(policy));
         }
         // The part that this operator supports gives an estimate.
@@ -145,7 +146,8 @@ impl StoredPolicies {
     }
 
     fn set(&mut self, name: &PolicyName, policy: Option<StoredPolicy>) {
-        let (old, new) = (self.size(name), policy.as_ref().map(|policy| policy.size).unwrap_or_default());
+        let old = self.size(name);
+        let new = policy.as_ref().map(|policy| policy.size).unwrap_or_default();
         self.usage.replace(&name.namespace, old, new);
         match policy {
             Some(policy) => self.own.insert(name.clone(), policy),

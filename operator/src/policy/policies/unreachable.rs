@@ -56,7 +56,8 @@ impl UnreachableLimits {
         let mut all: Vec<_> = stored.outlines.whole().collect();
         all.sort_unstable_by_key(|policy| &policy.name);
         let index = PolicyIndex::new(all.iter().copied());
-        let (mut warnings, mut clients) = (HashMap::new(), HashMap::new());
+        let mut warnings = HashMap::new();
+        let mut clients = HashMap::new();
         for policies in all.chunks(CHECKS_IN_A_ROW) {
             for policy in policies.iter().filter(|policy| stored.own(&policy.name).is_some()) {
                 let clients = RefCell::new(&mut clients);
@@ -97,7 +98,8 @@ fn listed_values(condition: &KeyMatch) -> Option<&[String]> {
 
 impl OverriddenClients {
     fn of(cache: &ObjectCache, policy: &PolicyName) -> Self {
-        let (index, mut clients) = (cache.overrides(), Self::default());
+        let index = cache.overrides();
+        let mut clients = Self::default();
         let overrides =
             index.names(policy).filter_map(|name| index.get(name)).filter(|it| !it.is_reported_as_expired());
         for content in overrides.filter_map(|summary| summary.content.as_ref().ok()) {
@@ -140,7 +142,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn many_policies_are_checked_only_at_intervals_and_after_a_change() {
-        let (mut stored, cache) = (StoredPolicies::new("c", 0), ManualCache::new().cache);
+        let mut stored = StoredPolicies::new("c", 0);
+        let cache = ManualCache::new().cache;
         for number in 0..FEW {
             add(
                 &mut stored,

@@ -40,7 +40,8 @@ impl PolicyScene {
     }
 
     fn of(kubernetes: FakeKubernetes, context: Context) -> Self {
-        let (cache, (notifier, inbox)) = (ManualCache::new(), inbox());
+        let cache = ManualCache::new();
+        let (notifier, inbox) = inbox();
         let reconciler = PolicyReconciler::new(edge(), context, Arc::clone(&cache.cache));
         Self { kubernetes, reconciler, cache, notifier, inbox }
     }

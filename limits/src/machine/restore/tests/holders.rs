@@ -22,7 +22,9 @@ fn slot(world: &World) -> crate::Reserve {
 }
 
 fn reserve(world: &mut World) -> ReservationOutcome {
-    let (key, reserve, owner) = (Some(RequestKey { id: 1, fingerprint: 0 }), Some(slot(world)), Some("a".into()));
+    let key = Some(RequestKey { id: 1, fingerprint: 0 });
+    let reserve = Some(slot(world));
+    let owner = Some("a".into());
     let attempt = Attempt { key, reserve, owner, ..world.attempt_of("a", 1) };
     to_slot(world, ReservationCommand::Attempt(Box::new(attempt)))
 }

@@ -78,7 +78,8 @@ impl OpenWindow {
             return Some(legacy::open_window(counter, (limit, calendar.period), None, (now, date)));
         }
         // If the limit has another period now, nobody reads this counter. It is kept in case the old one returns.
-        let (reserved, today) = (StoredEnd(reserved), date.estimate(now).unwrap_or_default().seconds());
+        let reserved = StoredEnd(reserved);
+        let today = date.estimate(now).unwrap_or_default().seconds();
         let calendar = Calendar { period: reserved.period().unwrap_or(calendar.period), ..calendar.clone() };
         Some(Self::in_period(counter, (limit, calendar.period), reserved.period_at(today, &calendar), (now, date)))
     }
@@ -97,9 +98,11 @@ impl OpenWindow {
             window.counter = window.counter.filter(|_| window.end == Some(reserved));
             return Some(window);
         }
-        let (stored, today) = (StoredEnd(end_of(counter)), date.estimate(now).unwrap_or_default());
+        let stored = StoredEnd(end_of(counter));
+        let today = date.estimate(now).unwrap_or_default();
         // Other calendars may have moved the end, even several times.
-        let (end, reserved) = (stored.seconds(), StoredEnd(reserved).seconds());
+        let end = stored.seconds();
+        let reserved = StoredEnd(reserved).seconds();
         let is_near = period.ends_alike(end, reserved) || end.abs_diff(reserved) < period.longest_seconds() / 2;
         let is_own = is_near && today.seconds() < end;
         Some(Self { word: stored.0, ..Self::new(is_own.then_some(counter), limit, stored.seconds(), (now, today)) })
@@ -234,7 +237,8 @@ pub fn has_expired(
     (now, date, level): Today<'_>,
 ) -> bool {
     let calendars = || limits.iter().filter_map(|limit| Some((limit, limit.calendar.as_ref()?)));
-    let (stored, longest) = (StoredEnd(counter.0[2]), || calendars().map(|(_, calendar)| calendar.period).max());
+    let stored = StoredEnd(counter.0[2]);
+    let longest = || calendars().map(|(_, calendar)| calendar.period).max();
     if !level.keeps_calendar_ends() {
         return longest().is_none_or(|longest| legacy::has_expired(counter, longest, now, date));
     }

@@ -18,7 +18,8 @@ pub struct StoredEnd(pub u64);
 
 impl StoredEnd {
     pub fn new(end: u64, Calendar { period, time_zone, starts_on }: &Calendar) -> Self {
-        let (period, day) = (*period as u64 + 1, u64::from(*starts_on & 31));
+        let period = *period as u64 + 1;
+        let day = u64::from(*starts_on & 31);
         Self(end.min(END_MASK) | period << PERIOD_SHIFT | day << DAY_SHIFT | zone_hash(time_zone) << ZONE_SHIFT)
     }
 

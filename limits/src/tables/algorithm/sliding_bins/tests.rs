@@ -76,7 +76,8 @@ fn bins_of(value: &CounterValue) -> usize {
 
 /// Checks an evaluation against the log and adds it there. `early` is the number of hits that may count for too long.
 fn check(log: &mut Log, now: u64, limit: &Limit, hits: i64, early: u64, evaluation: &Evaluation) {
-    let (used, size) = (log.used(now), hits.unsigned_abs());
+    let used = log.used(now);
+    let size = hits.unsigned_abs();
     let limit_state = evaluation.limit_state;
     if hits > 0 && limit_state.exceeded {
         assert!(used + size + early > limit.limit, "{size} denied with {used} of {} used", limit.limit);
@@ -109,7 +110,9 @@ proptest! {
     #[test]
     fn no_window_admits_more_than_the_limit_or_denies_early(hits in limits(), steps in steps()) {
         let limit = sliding(hits);
-        let (mut value, mut log, mut now) = (None, Log::default(), 17);
+        let mut value = None;
+        let mut log = Log::default();
+        let mut now = 17;
         for step in steps {
             now += step.after_ns;
             let hits = step.hits(limit.limit);
@@ -128,7 +131,9 @@ proptest! {
         all in prop::collection::vec(limits(), 1..5),
         steps in prop::collection::vec((0..5usize, steps()), 1..6),
     ) {
-        let (mut value, mut log, mut now) = (None, Log::default(), 17);
+        let mut value = None;
+        let mut log = Log::default();
+        let mut now = 17;
         // When a charge was last admitted under each limit.
         let mut latest = vec![None; all.len()];
         for (which, steps) in steps {
@@ -158,7 +163,9 @@ proptest! {
         weights in prop::collection::vec(prop::option::of(1..16u64), 500),
     ) {
         let limit = sliding(hits);
-        let (mut value, mut log, mut now) = (None, Log::default(), 17);
+        let mut value = None;
+        let mut log = Log::default();
+        let mut now = 17;
         for (step, weight) in steps.into_iter().zip(weights) {
             now += step.after_ns;
             let hits = step.hits(limit.limit);
@@ -185,7 +192,9 @@ proptest! {
         behind in steps(),
     ) {
         let limit = sliding(hits);
-        let (mut value, mut log, mut now) = (None, Log::default(), 17);
+        let mut value = None;
+        let mut log = Log::default();
+        let mut now = 17;
         for step in before {
             now += step.after_ns;
             let hits = step.hits(limit.limit);
@@ -252,7 +261,8 @@ fn hits_at_one_instant_share_a_bin() {
 #[test]
 fn largest_counter_weighs_at_most_28() {
     let limit = Limit { limit: Limit::LIMIT_MAX, ..limit("l", Algorithm::SlidingWindow, 0, Limit::WINDOW_NS_MAX) };
-    let (mut value, mut now) = (None, 17);
+    let mut value = None;
+    let mut now = 17;
     for _ in 0..400 {
         now += Limit::WINDOW_NS_MAX / 130;
         let hits = i64::try_from(limit.limit / 128).unwrap() + 1;

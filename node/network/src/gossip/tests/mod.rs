@@ -277,7 +277,8 @@ fn run_restart(seed: u64) -> (Vec<SentPacket>, Vec<Vec<Peer>>) {
 
 #[test]
 fn same_seed_produces_the_same_packets() {
-    let (first, second) = (run_restart(11), run_restart(11));
+    let first = run_restart(11);
+    let second = run_restart(11);
     assert!(first.0.len() > 100);
     let difference = first.0.iter().zip(&second.0).position(|(a, b)| a != b);
     assert_eq!(difference, None, "first packet that differs");

@@ -61,7 +61,8 @@ impl<P: Platform> Limiter<P> {
         deadline: Duration,
     ) -> Result<AccountOutcome, UnavailableReason> {
         let until = P::now() + deadline;
-        let (mut rules, mut corrections) = (self.rules_with_accounts(deadline).await?, Corrections::default());
+        let mut rules = self.rules_with_accounts(deadline).await?;
+        let mut corrections = Corrections::default();
         if !self.reaches(request.feature_level()).await {
             return Err(UnavailableReason::OlderMembers);
         }
@@ -74,7 +75,9 @@ impl<P: Platform> Limiter<P> {
             };
             charge.set_time(*time);
             corrections.correct(&mut charge);
-            let (limit, id, by) = (limit.clone(), id.clone(), by.clone());
+            let limit = limit.clone();
+            let id = id.clone();
+            let by = by.clone();
             let adjust = Box::new(Adjust { revision, charge, limit, change: *change, id, fingerprint, by });
             let command = Command::Account(match note {
                 Some(note) => AccountCommand::AdjustWithNote(adjust, note.clone()),

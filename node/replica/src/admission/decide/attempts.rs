@@ -135,8 +135,9 @@ impl<P: Platform> Limiter<P> {
 
     pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated<'_>) -> AttemptResult {
         let Evaluated { rules, matched, outcome, .. } = evaluated;
-        let (rules, mut matched, outcome) =
-            (Arc::clone(rules), mem::take(matched), mem::replace(outcome, Outcome::Rematch));
+        let rules = Arc::clone(rules);
+        let mut matched = mem::take(matched);
+        let outcome = mem::replace(outcome, Outcome::Rematch);
         let (verdict, Attempted { hits, reservation, is_queued, .. }) = match outcome {
             Outcome::Reservation(ReservationOutcome::Repeated(first)) => {
                 let attempted = first.attempted.clone();

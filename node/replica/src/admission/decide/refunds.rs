@@ -61,8 +61,11 @@ impl<P: Platform> GatewayRequest<'_, P> {
 impl<P: Platform> Drop for GatewayRequest<'_, P> {
     fn drop(&mut self) {
         let Some(answer) = self.answer.take() else { return };
-        let (rules, charges, until) = (Arc::clone(self.rules), self.charges.to_vec(), self.until);
-        let (outbox, refunded) = (Arc::clone(&self.limiter.refundable), Arc::clone(&self.limiter.refunded_denials));
+        let rules = Arc::clone(self.rules);
+        let charges = self.charges.to_vec();
+        let until = self.until;
+        let outbox = Arc::clone(&self.limiter.refundable);
+        let refunded = Arc::clone(&self.limiter.refunded_denials);
         // The outbox counts the request until it has its answer, and so bounds the number of these tasks.
         P::spawn(async move {
             let Ok(Ok(outcomes)) = answer.await else { return };

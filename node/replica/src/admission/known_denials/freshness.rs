@@ -65,7 +65,8 @@ impl<P: Platform> Freshness<P> {
     }
 
     async fn confirm(self: Arc<Self>) {
-        let (asked, suspended) = (P::now(), P::suspended());
+        let asked = P::now();
+        let suspended = P::suspended();
         let until = asked + CONFIRM_TIMEOUT;
         if let Ok((_, index)) = self.courier.read(&EncodedCommands::default(), until).await {
             let applied = P::timeout(until.saturating_duration_since(P::now()), self.consensus.applied(index)).await;

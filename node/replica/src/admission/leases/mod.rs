@@ -122,7 +122,8 @@ impl<P: Platform> Lease<P> {
             return None;
         }
         self.used = used;
-        let (left, elapsed) = (self.hits - used, nanos(now.saturating_duration_since(self.taken)));
+        let left = self.hits - used;
+        let elapsed = nanos(now.saturating_duration_since(self.taken));
         let after = |limit: &LimitState| LimitState {
             remaining: limit.remaining.saturating_add(left),
             reset_ns: limit.reset_ns.saturating_sub(elapsed),
@@ -372,7 +373,8 @@ impl<P: Platform> Leases<P> {
     }
 
     async fn take(self: Arc<Self>, taken: Vec<(u128, quorate_limits::Lease)>) {
-        let (sent, suspended) = (P::now(), P::suspended());
+        let sent = P::now();
+        let suspended = P::suspended();
         let requests = taken.iter().map(|(_, request)| ReservationCommand::Lease(Box::new(request.clone())).into());
         let outcomes = self.commits.submit(requests.collect(), sent + SECOND).await;
         #[cfg(feature = "testing")]

@@ -71,7 +71,8 @@ impl<P: Platform> Courier<P> {
     /// Keeps a session open for the lifetime of the node. Returns only if the node must stop, because the cluster has
     /// seen a later run of it: the reason, as a human-readable message.
     pub async fn keep_session(&self) -> String {
-        let (mut number, mut pause) = (0, Duration::ZERO);
+        let mut number = 0;
+        let mut pause = Duration::ZERO;
         loop {
             let begun = P::now();
             number += 1;
@@ -102,7 +103,8 @@ impl<P: Platform> Courier<P> {
 
     /// The next session that this process requests, and the part that opens it.
     fn opening(&self, number: u64) -> (SessionId, Part) {
-        let (node, run) = (self.consensus.link().me(), self.consensus.link().run());
+        let node = self.consensus.link().me();
+        let run = self.consensus.link().run();
         if Level(self.consensus.state().read(StateMachine::feature_level)).numbers_sessions() {
             return (SessionId::of(node, run, number), Part::OpenNumberedSession { node, run, number });
         }
@@ -262,14 +264,16 @@ impl<P: Platform> Courier<P> {
         T: Send,
         F: Future<Output = Option<Result<T, Refused>>> + Send,
     {
-        let (mut hint, mut is_unknown) = (None, false);
+        let mut hint = None;
+        let mut is_unknown = false;
         loop {
             let with_grace = (until + grace).saturating_duration_since(P::now());
             let remaining = if is_unknown { with_grace } else { with_grace.saturating_sub(grace) };
             if remaining.is_zero() {
                 return Err(UnavailableReason::Deadline);
             }
-            let (known, hinted) = (self.consensus.leader(), hint.is_some());
+            let known = self.consensus.leader();
+            let hinted = hint.is_some();
             let leader = if let Some(leader) = hint.take().or(known) {
                 leader
             } else {

@@ -132,7 +132,8 @@ impl<P: Platform> Outbox<P> {
     /// # Errors
     /// When too many commands wait already.
     pub fn keep(&self, turns: VecDeque<EncodedCommands>) -> Result<KeptCommands<'_, P>, UnavailableReason> {
-        let (count, bytes) = (turns.iter().map(EncodedCommands::count), turns.iter().map(EncodedCommands::bytes));
+        let count = turns.iter().map(EncodedCommands::count);
+        let bytes = turns.iter().map(EncodedCommands::bytes);
         self.waiting.lock().enter(count.sum(), bytes.sum())?;
         Ok(KeptCommands { outbox: self, turns })
     }
@@ -157,12 +158,15 @@ impl<P: Platform> Outbox<P> {
     /// As many items as fit into one part, and at least one if any waits.
     fn take(self: &Arc<Self>) -> (Vec<Item<Instant<P>>>, InFlight<P>) {
         let mut waiting = self.waiting.lock();
-        let (mut items, mut count, mut bytes) = (Vec::new(), 0, 0);
+        let mut items = Vec::new();
+        let mut count = 0;
+        let mut bytes = 0;
         let now = P::now();
         while let Some(Item { commands, until, reply, .. }) = waiting.items.front() {
             // The caller has given up, or only waits to learn whether the commands were sent.
             let is_given_up = reply.is_closed() || (self.is_following() && *until <= now);
-            let (more, larger) = (count + commands.count(), bytes + commands.bytes());
+            let more = count + commands.count();
+            let larger = bytes + commands.bytes();
             if !is_given_up && !items.is_empty() && (more > PART_COMMANDS_MAX || larger > BATCH_BYTES_TARGET) {
                 break;
             }
@@ -184,7 +188,8 @@ impl<P: Platform> Outbox<P> {
         let Some(until) = items.iter().map(|item| item.until).max() else { return };
         let grace = if self.is_following() { FOLLOWED_FOR } else { Duration::ZERO };
         let mut commands = EncodedCommands::with_capacity(items.iter().map(|item| item.commands.bytes()).sum());
-        let (mut replies, mut traced) = (Vec::with_capacity(items.len()), Vec::new());
+        let mut replies = Vec::with_capacity(items.len());
+        let mut traced = Vec::new();
         for item in items {
             traced.extend(item.span);
             replies.push((item.commands.count(), item.reply));
@@ -258,7 +263,8 @@ impl<P: Platform> Drop for KeptCommands<'_, P> {
 
 impl<I> WaitingItems<I> {
     fn enter(&mut self, commands: usize, bytes: usize) -> Result<(), UnavailableReason> {
-        let (commands, bytes) = (self.commands + commands, self.bytes + bytes);
+        let commands = self.commands + commands;
+        let bytes = self.bytes + bytes;
         if commands > WAITING_COMMANDS_MAX || bytes > WAITING_BYTES_MAX {
             return Err(UnavailableReason::Overloaded);
         }

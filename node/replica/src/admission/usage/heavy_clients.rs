@@ -152,7 +152,8 @@ mod tests {
             few in prop::collection::vec((0_u16..5, 1_u64..1000), 0..50),
             many in prop::collection::vec((0_u16..500, 1_u64..10), 0..3000),
         ) {
-            let (mut heavy, mut all) = (HeavyClients::default(), HashMap::<u16, u64>::new());
+            let mut heavy = HeavyClients::default();
+            let mut all = HashMap::<u16, u64>::new();
             for (client, hits) in few.into_iter().chain(many) {
                 heavy.note(id(client), hits, Ending::Admitted, [client.to_string().as_str()].into_iter());
                 *all.entry(client).or_default() += hits;

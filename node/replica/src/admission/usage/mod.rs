@@ -91,7 +91,9 @@ pub struct Usage<P: Platform> {
 
 impl<P: Platform> Default for Usage<P> {
     fn default() -> Self {
-        let (began, now, before) = (P::now(), BTreeMap::new(), BTreeMap::new());
+        let began = P::now();
+        let now = BTreeMap::new();
+        let before = BTreeMap::new();
         let periods = Periods { began, began_before: began, now, before, free_bytes: SKETCHES_BYTES_MAX };
         Self {
             periods: RwLock::new(periods),
@@ -315,7 +317,8 @@ impl<P: Platform> Counted<P> {
             let entry =
                 |(key, value): (&String, Cow<'_, str>)| format!("{key}={}", shown_value(&policy.domain, key, &value));
             let client: Vec<_> = policy.count_by.iter().zip(values).map(entry).collect();
-            let (client, denied) = (client.join(","), mem::take(&mut self.unlogged));
+            let client = client.join(",");
+            let denied = mem::take(&mut self.unlogged);
             tracing::debug!(
                 target: "denials", policy = format!("{}/{}", policy.name.namespace, policy.name.name), client, denied,
                 "denied requests of a policy since its last such line; this client's was the last"

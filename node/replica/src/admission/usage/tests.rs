@@ -39,7 +39,8 @@ fn hits(usage: &Usage<Tokio>, rules: &Rules) -> Vec<u64> {
 
 #[tokio::test(start_paused = true)]
 async fn use_is_remembered_for_one_to_two_periods() {
-    let (usage, rules) = (Usage::default(), rules(1));
+    let usage = Usage::default();
+    let rules = rules(1);
     note(&usage, &rules, "a", true);
     tokio::time::advance(PERIOD).await;
     assert_eq!(hits(&usage, &rules), [1]);
@@ -54,7 +55,8 @@ async fn use_is_remembered_for_one_to_two_periods() {
 
 #[tokio::test]
 async fn denied_request_counts_only_for_the_policy_that_denies_it() {
-    let (usage, rules) = (Usage::default(), rules(2));
+    let usage = Usage::default();
+    let rules = rules(2);
     note(&usage, &rules, "a", false);
     let answer = usage.answer(&rules, None);
     let [policy] = answer.policies.values().collect::<Vec<_>>()[..] else { panic!("{answer:?}") };
@@ -73,7 +75,8 @@ fn sketches(usage: &Usage<Tokio>) -> usize {
 
 #[tokio::test]
 async fn last_of_two_thousand_policies_is_exact_and_lighter_ones_have_an_error() {
-    let (usage, rules) = (Usage::default(), separate_rules(2000));
+    let usage = Usage::default();
+    let rules = separate_rules(2000);
     for number in (0..2000).chain([1999; 4]) {
         note(&usage, &rules, &format!("{number}:a"), true);
     }
@@ -88,7 +91,8 @@ async fn last_of_two_thousand_policies_is_exact_and_lighter_ones_have_an_error()
 #[tokio::test(start_paused = true)]
 async fn memory_is_used_up_a_busy_policy_takes_the_sketch_of_a_light_one() {
     let fitting = SKETCHES_BYTES_MAX / sketch_bytes(1);
-    let (usage, rules) = (Usage::default(), separate_rules(fitting + 1));
+    let usage = Usage::default();
+    let rules = separate_rules(fitting + 1);
     for number in (0..fitting).chain([fitting; 10]) {
         note(&usage, &rules, &format!("{number}:a"), false);
     }
@@ -105,7 +109,8 @@ async fn memory_is_used_up_a_busy_policy_takes_the_sketch_of_a_light_one() {
 
 #[tokio::test]
 async fn deleted_policies_free_their_sketches() {
-    let (usage, rules) = (Usage::<Tokio>::default(), separate_rules(3));
+    let usage = Usage::<Tokio>::default();
+    let rules = separate_rules(3);
     for number in 0..3 {
         note(&usage, &rules, &format!("{number}:a"), true);
     }
@@ -116,7 +121,8 @@ async fn deleted_policies_free_their_sketches() {
 
 #[tokio::test]
 async fn clients_that_are_not_reported_are_a_part_of_the_error() {
-    let (usage, rules) = (Usage::default(), rules(1));
+    let usage = Usage::default();
+    let rules = rules(1);
     for client in 0..=REPORTED_CLIENTS {
         note(&usage, &rules, &client.to_string(), true);
     }

@@ -84,14 +84,16 @@ mod tests {
 
     #[tokio::test]
     async fn places_become_first_in_their_order_and_the_last_one_removes_the_queue() {
-        let (turns, key) = (Arc::new(Turns::default()), (CounterId([1; 16]), quorate_limits::Overridden::None, None));
+        let turns = Arc::new(Turns::default());
+        let key = (CounterId([1; 16]), quorate_limits::Overridden::None, None);
         let [first, mut second, mut third] = [(); 3].map(|()| turns.join(Queue::Refill(key)));
         assert!(
             first.is_first()
                 && !second.is_first()
                 && turns.join(Queue::Refill((key.0, quorate_limits::Overridden::Inline(0), None))).is_first()
         );
-        let (mut second_waits, mut third_waits) = (Box::pin(second.become_first()), Box::pin(third.become_first()));
+        let mut second_waits = Box::pin(second.become_first());
+        let mut third_waits = Box::pin(third.become_first());
         assert!(poll!(&mut second_waits).is_pending() && poll!(&mut third_waits).is_pending());
         drop(first);
         assert!(!turns.join(Queue::Refill(key)).is_first(), "a newcomer passes nobody");

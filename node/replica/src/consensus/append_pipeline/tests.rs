@@ -27,7 +27,8 @@ impl Follower {
         };
         let appends: Vec<_> = sizes.iter().zip(1..).map(append).collect();
         let answers = send_all(stream::iter(appends).boxed(), |append, ahead| {
-            let (index, (sender, answer)) = (append.records[0].id.index, channel());
+            let index = append.records[0].id.index;
+            let (sender, answer) = channel();
             self.received.lock().push((index, ahead.appends));
             self.unanswered.lock().push((index, sender));
             answer

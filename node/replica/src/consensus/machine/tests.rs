@@ -91,7 +91,8 @@ async fn readers_of_counters_wait_while_a_snapshot_is_installed() {
     let folder = tempfile::tempdir().unwrap();
     let mut machine = open(folder.path()).await;
     let built = builder(&machine, 4).build_snapshot().await.unwrap();
-    let (state, kept) = (Arc::clone(&machine.state), Arc::clone(&machine.snapshots.kept));
+    let state = Arc::clone(&machine.state);
+    let kept = Arc::clone(&machine.snapshots.kept);
     // The installation cannot end while this is locked.
     let kept = kept.lock().await;
     let installing = tokio::spawn(async move { machine.install_snapshot(&built.meta, built.snapshot).await });

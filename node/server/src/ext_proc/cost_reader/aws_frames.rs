@@ -84,7 +84,8 @@ impl AwsFrames {
 
     fn end_prelude(&mut self) -> Option<Part> {
         let length = |at: usize| usize::try_from(u32::from_be_bytes(*self.held.get(at..)?.first_chunk()?)).ok();
-        let (total, headers) = (length(0)?, length(4)?);
+        let total = length(0)?;
+        let headers = length(4)?;
         self.held.clear();
         Some(Part::Headers {
             left: headers,

@@ -94,8 +94,8 @@ impl Pointers {
         if let Step::Member { key, .. } = &step {
             self.key_bytes_max = self.key_bytes_max.max(key.len());
         }
-        let (child, is_repeated) =
-            (Place(self.nodes.len()), step == Step::EachElement || self.node(parent).is_repeated);
+        let child = Place(self.nodes.len());
+        let is_repeated = step == Step::EachElement || self.node(parent).is_repeated;
         self.nodes.push(Node { is_repeated, ..Node::default() });
         self.nodes[parent.0].children.push((step, child));
         child

@@ -66,7 +66,9 @@ fn counted<'a>(
 
 /// The edit afterwards, and the body that Envoy passes on.
 pub(super) fn edited<'a, E: Edit>(edit: E, chunks: impl IntoIterator<Item = &'a [u8]>) -> (E, Vec<u8>) {
-    let (mut editor, memory, mut body) = (Editor::new(edit), Arc::new(Semaphore::new(EDITED_BYTES_MAX)), Vec::new());
+    let mut editor = Editor::new(edit);
+    let memory = Arc::new(Semaphore::new(EDITED_BYTES_MAX));
+    let mut body = Vec::new();
     for (chunk, is_last) in chunks.into_iter().map(|chunk| (chunk, false)).chain([(&[][..], true)]) {
         editor.feed(chunk, chunk.len(), &memory);
         match editor.end_chunk(is_last) {

@@ -85,7 +85,8 @@ impl Prompt {
     /// Returns the rest of the chunk.
     fn read_string<'a>(&mut self, mut reader: JsonString, chunk: &'a [u8]) -> &'a [u8] {
         let end = reader.read(chunk, &mut self.string.size);
-        let (piece, string) = (&chunk[..end.unwrap_or(chunk.len())], &mut self.string);
+        let piece = &chunk[..end.unwrap_or(chunk.len())];
+        let string = &mut self.string;
         string.start.extend_from_slice(&piece[..piece.len().min(KEY_BYTES_MAX - string.start.len())]);
         // Tools and documents have text under these keys too.
         string.is_left_out =

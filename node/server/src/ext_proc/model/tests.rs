@@ -57,7 +57,9 @@ fn each_provider_has_its_true_tokens_wherever_its_response_is_cut() {
     };
     let weights = Measure::Weights(vec![row("", Weights::ONE), row("small-", Weights::ONE / 2)]);
     for fixture in fixtures::all() {
-        let (name, body, (cached, written)) = (fixture.name, &fixture.body, fixture.cache);
+        let name = fixture.name;
+        let body = &fixture.body;
+        let (cached, written) = fixture.cache;
         let weighted = 1000 - cached - written + 130_000 + cached * 1_000_000 + written * 1_000_000_000;
         let expected = [1130, 1000, 130, cached, if fixture.names_model { weighted / 2 } else { weighted }];
         let halves = (0..=body.len()).map(|at| vec![&body[..at], &body[at..]]);
@@ -74,7 +76,8 @@ fn each_provider_has_its_true_tokens_wherever_its_response_is_cut() {
 #[test]
 fn client_that_leaves_at_any_byte_pays_the_true_tokens_or_at_least_the_minimum() {
     for fixture in fixtures::all() {
-        let (name, body) = (fixture.name, &fixture.body);
+        let name = fixture.name;
+        let body = &fixture.body;
         let costs = (1..=body.len()).map(|at| {
             call("/", &fixture.headers, &[&body[..at]]).finish(LEFT).cost(&usage(Measure::Total, RESERVE), 1)
         });
@@ -130,8 +133,10 @@ fn call_without_its_final_usage_costs_what_is_known_and_what_is_estimated() {
 
 #[test]
 fn what_generates_nothing_is_free_and_any_other_success_costs_the_reserve() {
-    let (free, unreadable) = ((0, CostOutcome::Refunded), (RESERVE, CostOutcome::Unreadable));
-    let (error, failed) = (r#"{"error":{"message":"no"}}"#, Ending { is_free: true, ..COMPLETE });
+    let free = (0, CostOutcome::Refunded);
+    let unreadable = (RESERVE, CostOutcome::Unreadable);
+    let error = r#"{"error":{"message":"no"}}"#;
+    let failed = Ending { is_free: true, ..COMPLETE };
     assert_eq!(total("/v1/messages/count_tokens?beta=true", JSON, r#"{"input_tokens":9}"#, COMPLETE), free);
     assert_eq!(total("/v1beta/models/a%3AcountTokens", JSON, r#"{"totalTokens":9}"#, COMPLETE), free);
     assert_eq!(total("/", JSON, error, failed), free);
@@ -208,7 +213,9 @@ fn estimate(request: &ModelRequest, body: &[u8]) -> u64 {
 
 #[test]
 fn estimate_of_a_request_has_its_text_and_not_its_files() {
-    let (text, file, chat) = ("one two ".repeat(500), "QUJD".repeat(1000), request("/v1/chat/completions", &[]));
+    let text = "one two ".repeat(500);
+    let file = "QUJD".repeat(1000);
+    let chat = request("/v1/chat/completions", &[]);
     for (body, tokens) in [
         (json!({"prompt": text}), 1000),
         (json!({"prompt": file}), 1000),
@@ -236,8 +243,8 @@ fn estimate_of_a_request_has_its_text_and_not_its_files() {
 
 #[test]
 fn work_whose_usage_no_response_reports_is_refused_unless_the_binding_allows_it() {
-    let (strict, lenient) =
-        (usage(Measure::Total, 1), ModelUsage { allows_unmetered: true, ..usage(Measure::Total, 1) });
+    let strict = usage(Measure::Total, 1);
+    let lenient = ModelUsage { allows_unmetered: true, ..usage(Measure::Total, 1) };
     let refusals = |path, headers: &[(&str, &str)], body: &str| {
         let mut call = ModelCall::new(request(path, headers), Level(LATEST));
         body.as_bytes().chunks(1).for_each(|chunk| call.feed_request(chunk));
@@ -370,7 +377,8 @@ fn only_the_event_with_usage_and_no_choice_is_removed() {
 
 /// What takes the place of each chunk. The edit winds down after the first.
 fn wound_down<E: Edit>(edit: E, chunks: &[&str]) -> Vec<(String, bool)> {
-    let (mut editor, memory) = (Editor::new(edit), Arc::new(Semaphore::new(0)));
+    let mut editor = Editor::new(edit);
+    let memory = Arc::new(Semaphore::new(0));
     let pass = |chunk: &&str| {
         editor.feed(chunk.as_bytes(), chunk.len(), &memory);
         let passed = match editor.end_chunk(false) {
@@ -398,7 +406,8 @@ fn node_that_stops_returns_what_it_holds_and_asks_for_nothing() {
 
 #[test]
 fn large_chunk_takes_at_most_half_of_the_free_memory_and_needs_none_to_pass_unchanged() {
-    let (memory, text) = (Arc::new(Semaphore::new(30_000)), "x".repeat(12_000));
+    let memory = Arc::new(Semaphore::new(30_000));
+    let text = "x".repeat(12_000);
     let pass = |chunk: &str| {
         let mut editor = Editor::new(UsageAsker::default());
         editor.feed(chunk.as_bytes(), chunk.len(), &memory);

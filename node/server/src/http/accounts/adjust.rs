@@ -112,7 +112,8 @@ fn check_fit(policy: &Policy, request: &AdjustRequest) -> Result<(), String> {
     let names: Vec<_> =
         policy.limits.iter().filter(|limit| limit.has_periods()).map(|limit| limit.name.as_str()).collect();
     if !names.is_empty() && !names.contains(&request.limit.as_str()) {
-        let (name, names) = (&request.limit, names.join(" or "));
+        let name = &request.limit;
+        let names = names.join(" or ");
         return Err(format!("name: the policy has no CalendarWindow or Balance {name:?}; give {names}"));
     }
     Ok(())
@@ -180,7 +181,8 @@ fn respond(
     ended_period: Option<PeriodAnswer>,
 ) -> Result<Response<Body>, Refusal> {
     let adjusted = |Booked { period, before, is_repeated }| {
-        let (period, before) = (period.as_ref().map(Into::into), before.map(Into::into));
+        let period = period.as_ref().map(Into::into);
+        let before = before.map(Into::into);
         answer::json(StatusCode::OK, &AdjustAnswer { period, repeated: is_repeated, before, ended_period })
     };
     Ok(match outcome {

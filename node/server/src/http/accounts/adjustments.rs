@@ -53,7 +53,8 @@ impl AdjustmentScan {
             let page = self.doors.node.limiter().adjustments(&self.policy, from).await?;
             let page = page.filter(|page| self.sender.check_domain(&page.policy.domain).is_ok());
             let page = page.ok_or_else(|| Refusal::NoAccounts(self.policy.clone()))?;
-            let (policy, level) = (page.policy, self.doors.node.feature_level());
+            let policy = page.policy;
+            let level = self.doors.node.feature_level();
             let found = page.adjustments.into_iter().filter(|(_, it)| is_wanted(&self.filter, &policy, level, it));
             wanted.extend(found.map(|(at, adjustment)| (at, mask_adjustment(&policy.domain, adjustment))));
             self.next = page.next;
@@ -83,7 +84,8 @@ fn is_wanted(filter: &Filter, policy: &Policy, level: Level, adjustment: &Adjust
 }
 
 async fn next_page(mut scan: AdjustmentScan, limit: usize) -> Result<AdjustmentList, Refusal> {
-    let (mut adjustments, mut bytes) = (Vec::new(), 0);
+    let mut adjustments = Vec::new();
+    let mut bytes = 0;
     while scan.next.is_some() {
         for (at, adjustment) in scan.read().await? {
             if adjustments.len() == limit || bytes >= PAGE_TEXT_BYTES {

@@ -25,7 +25,8 @@ pub(super) async fn delete(
     PathParts((namespace, name)): PathParts<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, Refusal> {
-    let (policy, client) = (PolicyName { namespace, name }, query::client(query.as_deref())?);
+    let policy = PolicyName { namespace, name };
+    let client = query::client(query.as_deref())?;
     let page = current(&doors, &sender, &policy, &client).await?;
     check_keys(&page, &client)?;
     // Every account has all of no keys.
@@ -62,7 +63,9 @@ async fn forget_retired(
     policy: &PolicyName,
     client: &[(String, String)],
 ) -> Result<u64, Refusal> {
-    let (limiter, mut next, mut count) = (doors.node.limiter(), Some(AccountPosition::default()), 0);
+    let limiter = doors.node.limiter();
+    let mut next = Some(AccountPosition::default());
+    let mut count = 0;
     while let Some(from) = next {
         let turn = doors.scanning.lock().await;
         let page = visible(limiter.accounts(policy, from).await?, policy, sender)?;

@@ -94,10 +94,13 @@ async fn first_events(
     namespace: &str,
     query: &EventQuery,
 ) -> Result<EventList, EventCursor> {
-    let (limiter, until, mut after) = (doors.node.limiter(), Instant::now() + query.wait, query.after);
+    let limiter = doors.node.limiter();
+    let until = Instant::now() + query.wait;
+    let mut after = query.after;
     loop {
         let page = limiter.events(namespace, after)?;
-        let (mut events, mut next) = (Vec::new(), page.from);
+        let mut events = Vec::new();
+        let mut next = page.from;
         for (event, behind) in page.events() {
             if events.len() == query.limit {
                 break;

@@ -34,7 +34,8 @@ pub(super) async fn list(
     let ListQuery { mut filter, top, after, limit, csv, must_be_complete } =
         ListQuery::parse(query.as_deref(), Listed::Periods)?;
     let page = selected(&doors, &sender, &PolicyName { namespace, name }, &mut filter).await?;
-    let (names, table) = (page.names(), csv.map(|options| Table { keys: page.keys(), options }));
+    let names = page.names();
+    let table = csv.map(|options| Table { keys: page.keys(), options });
     let policy = Arc::clone(page.policy());
     let omits_credit = csv.is_some_and(|csv| !csv.has_all_columns) && page.may_have_drawn(filter.name.as_deref());
     let mut scan = Scan::new(doors, sender, page, filter, after.unwrap_or_default());
@@ -91,7 +92,8 @@ fn adjustments(page: &AccountPage) -> Vec<AdjustmentAnswer> {
 }
 
 async fn next_page(scan: &mut Scan, limit: usize) -> Result<Vec<AccountPeriod>, Refusal> {
-    let (mut periods, mut bytes) = (Vec::new(), 0);
+    let mut periods = Vec::new();
+    let mut bytes = 0;
     scan.run(|period| {
         if periods.len() == limit || bytes >= PAGE_TEXT_BYTES {
             return ControlFlow::Break(());
@@ -140,7 +142,8 @@ fn group(period: &AccountPeriod, credit: &[&str]) -> u8 {
 
 /// The nearer period is the lesser one.
 fn by_nearness(one: &AccountPeriod, other: &AccountPeriod) -> Ordering {
-    let ((used, allowance), (other_used, other_allowance)) = (used_fraction(one), used_fraction(other));
+    let (used, allowance) = used_fraction(one);
+    let (other_used, other_allowance) = used_fraction(other);
     let own = (other_used * allowance, other.used, &one.client);
     own.cmp(&(used * other_allowance, one.used, &other.client))
 }
@@ -148,7 +151,8 @@ fn by_nearness(one: &AccountPeriod, other: &AccountPeriod) -> Ordering {
 /// As for events, a balance counts from its latest grant. A period that allows nothing is at its limit, and any use or debt
 /// takes it beyond all others.
 fn used_fraction(period: &AccountPeriod) -> (u128, u128) {
-    let (used, earlier) = (period.used + period.reserved, period.terms.as_ref().map_or(0, |terms| terms.used_at_grant));
+    let used = period.used + period.reserved;
+    let earlier = period.terms.as_ref().map_or(0, |terms| terms.used_at_grant);
     match period.allowance().saturating_sub_unsigned(earlier) {
         0 if used == 0 => (1, 1),
         ..=0 => (1, 0),

@@ -74,9 +74,18 @@ pub(super) struct ListQuery {
 
 impl ListQuery {
     pub fn parse(query: Option<&str>, listed: Listed) -> Result<Self, String> {
-        let (mut client, mut name, mut search, mut ended_after, mut ended_by) = (Vec::new(), None, None, None, None);
-        let (mut top, mut after, mut limit, mut complete) = (None, None, None, None);
-        let (mut is_csv, mut options, of_periods) = (false, CsvOptions::default(), listed == Listed::Periods);
+        let mut client = Vec::new();
+        let mut name = None;
+        let mut search = None;
+        let mut ended_after = None;
+        let mut ended_by = None;
+        let mut top = None;
+        let mut after = None;
+        let mut limit = None;
+        let mut complete = None;
+        let mut is_csv = false;
+        let mut options = CsvOptions::default();
+        let of_periods = listed == Listed::Periods;
         for (key, value) in distinct(query)? {
             match key.as_str() {
                 "endedAfter" => ended_after = Some(date(&key, &value)?),
@@ -114,7 +123,8 @@ impl ListQuery {
         if complete.is_some() && span == PeriodSpan::Open {
             return Err("complete: open periods are never complete; add endedBy".to_owned());
         }
-        let (csv, must_be_complete) = (is_csv.then_some(options), complete == Some(true));
+        let csv = is_csv.then_some(options);
+        let must_be_complete = complete == Some(true);
         Ok(Self { filter: Filter { span, client, name, search }, top, after, limit, csv, must_be_complete })
     }
 }

@@ -55,7 +55,8 @@ impl Shop {
 
     /// The items of all pages of one item each.
     async fn paged(&self, query: &str, field: &str) -> Vec<Value> {
-        let (mut all, mut after) = (Vec::new(), String::new());
+        let mut all = Vec::new();
+        let mut after = String::new();
         loop {
             let page = self.list(&format!("{query}&limit=1{after}")).await;
             all.extend(page[field].as_array().unwrap().iter().cloned());
@@ -67,7 +68,8 @@ impl Shop {
 
     /// The `used` of the periods on each page.
     async fn used_by_page(&self, query: &str) -> Value {
-        let (mut pages, mut after) = (Vec::new(), String::new());
+        let mut pages = Vec::new();
+        let mut after = String::new();
         loop {
             let page = self.list(&format!("{query}{after}")).await;
             pages.push(each(&page["periods"], "/used"));
@@ -156,7 +158,8 @@ async fn row_shows_its_plan_and_csv_has_new_columns_only_on_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn list_of_ended_periods_says_whether_it_is_complete() {
     let shop = Shop::with(plans()).await;
-    let (past, future) = ("?endedBy=2020-01-01T00:00:00Z", "?endedBy=2200-01-01T00:00:00Z");
+    let past = "?endedBy=2020-01-01T00:00:00Z";
+    let future = "?endedBy=2200-01-01T00:00:00Z";
     assert_eq!(shop.list("").await, json!({"periods": [], "next": null}));
     assert_eq!(
         shop.list(&format!("{past}&complete=true")).await,
@@ -264,7 +267,8 @@ async fn lookup_visits_a_bounded_number_of_accounts_for_each_page() {
     shop.report("org=7", 5).await;
     let pages = shop.used_by_page("?key.org=7").await;
     let [first, second] = &pages.as_array().unwrap()[..] else { panic!("{pages}") };
-    let (first, second) = (first.as_array().unwrap(), second.as_array().unwrap());
+    let first = first.as_array().unwrap();
+    let second = second.as_array().unwrap();
     assert_eq!(first.iter().filter(|used| **used == 5).count(), 8, "the present periods come first: {pages}");
     assert_eq!(first.len() + second.len(), 16, "{pages}");
     assert_eq!(each(&shop.list("?key.org=7&top=99").await["periods"], "/used"), json!(vec![5; 8]));
@@ -309,7 +313,8 @@ async fn overrides_of_a_client_are_listed_with_the_expired_ones() {
     ] {
         let expires_at = format!("{year}-01-01T00:00:00Z");
         let spec = json!({"policyRef": {"name": "p"}, "match": conditions, "exempt": true, "expiresAt": expires_at});
-        let (kind, metadata) = ("QuotaOverride", json!({"name": name}));
+        let kind = "QuotaOverride";
+        let metadata = json!({"name": name});
         let document = json!({"apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec});
         ok(&ask(&shop.0.admin, Method::PUT, &format!("/v1/overrides/default/{name}"), document.to_string()).await);
     }
@@ -378,7 +383,9 @@ async fn adjustments_of_all_clients_are_listed_with_note_and_earlier_figures() {
     ok(&shop.adjust(json!({"id": "2", "client": {"org": "b"}, "name": "year", "used": 3})).await);
 
     let listed = shop.list("/adjustments?key.org=a").await["adjustments"].take();
-    let (time, start, end) = (&listed[0]["time"], &first["start"], &first["end"]);
+    let time = &listed[0]["time"];
+    let start = &first["start"];
+    let end = &first["end"];
     let expected = json!([{
         "id": id, "name": "year", "grant": -5, "time": time, "by": "anyone", "note": "=case, 81", "before": before,
         "client": {"org": "a"}, "start": start, "end": end,

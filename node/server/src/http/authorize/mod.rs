@@ -188,7 +188,8 @@ pub(crate) fn decided(verdict: &Verdict, deny_status: StatusCode) -> Response<Bo
     } else {
         let against = verdict.quotas().filter(|limit| limit.exceeded && !limit.shadow);
         let violated: Vec<_> = against.map(|limit| format!("{}/{}", policy_ref(limit.policy), limit.name)).collect();
-        let (kind, title) = (QUOTA_EXCEEDED, "The quota is used up");
+        let kind = QUOTA_EXCEEDED;
+        let title = "The quota is used up";
         problem(deny_status, &Problem { kind, title, violated_policies: Some(violated), code: None, detail: None })
     };
     headers::add_verdict(response.headers_mut(), verdict);
@@ -204,7 +205,8 @@ pub(crate) fn undecided(unavailable: &Unavailable, deny_status: StatusCode) -> R
             answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NotJoined, reason)
         }
         OnUnavailable::Deny => {
-            let (title, code) = ("There is no decision in time", unavailable.reason.code());
+            let title = "There is no decision in time";
+            let code = unavailable.reason.code();
             let body = Problem {
                 kind: REDUCED_CAPACITY,
                 title,

@@ -147,7 +147,8 @@ async fn denial_has_the_configured_status_and_lists_the_limits_that_deny() {
 
 #[tokio::test]
 async fn missing_decision_is_a_denial_unless_policies_allow_or_state_is_missing() {
-    let (deny, allow) = (OnUnavailable::Deny, OnUnavailable::Allow);
+    let deny = OnUnavailable::Deny;
+    let allow = OnUnavailable::Allow;
     for (reason, on_unavailable, status, decision) in [
         (UnavailableReason::Deadline, deny, StatusCode::FORBIDDEN, "unavailable"),
         (UnavailableReason::CountersFull, deny, StatusCode::FORBIDDEN, "unavailable"),

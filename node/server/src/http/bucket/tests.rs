@@ -130,7 +130,8 @@ async fn node_without_a_cluster_returns_503_with_the_reason() {
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_listed_and_deleted_on_the_admin_port() {
     let SingleNode { data, admin, .. } = &SingleNode::ready().await;
-    let (second, first) = (id_of(data, "b/2").await, id_of(data, "a").await);
+    let second = id_of(data, "b/2").await;
+    let first = id_of(data, "a").await;
     let list = async || ask(admin, Method::GET, "/v1/buckets", "").await.json()["buckets"].take();
     assert_eq!(list().await, json!([{ "name": "a", "id": first }, { "name": "b/2", "id": second }]));
     for _ in 0..2 {

@@ -97,7 +97,8 @@ async fn each_combined_check_gets_the_response_that_it_gets_alone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn id_is_charged_once_whether_it_is_repeated_singly_or_combined() {
     let node = ready().await;
-    let (first, second) = (check("a", &json!({"id": "1"})), check("a", &json!({"id": "2"})));
+    let first = check("a", &json!({"id": "1"}));
+    let second = check("a", &json!({"id": "2"}));
     single(&node, &first).await;
     combined(&node, &[first.clone(), second.clone()]).await;
     assert_eq!(single(&node, &second).await["body"]["limits"][0]["remaining"], 8);

@@ -90,7 +90,8 @@ async fn explain_found(
     binding: &Binding,
     values: &GivenValues<'_>,
 ) -> HandlerResult {
-    let (name, domain) = (policy_ref(&binding.name), binding.domain.clone());
+    let name = policy_ref(&binding.name);
+    let domain = binding.domain.clone();
     if question.domain.as_ref().is_some_and(|given| *given != domain) {
         return Err(bad_request(format!("domain: binding {name} has the domain {domain:?}; leave it out")));
     }
@@ -99,7 +100,8 @@ async fn explain_found(
         values.descriptor(binding, doors.node.feature_level()).map_err(bad_request)?;
     // The values are bounded already, and the stand-in for a long one is longer than a check may send.
     let keys = entries.iter().map(|(key, _)| Entry { key: key.to_string(), value: String::new() }).collect();
-    let (hits, costs) = (question.hits, with_reserves(binding, &question.costs));
+    let hits = question.hits;
+    let costs = with_reserves(binding, &question.costs);
     let check = CheckBody { hits, costs, ..CheckBody::new(domain, vec![keys]) };
     let mut request = bounded(check).map_err(bad_request)?;
     if let Some(descriptor) = request.descriptors.first_mut() {

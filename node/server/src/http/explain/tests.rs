@@ -164,7 +164,8 @@ async fn explanation_equals_the_decision_that_follows_and_changes_nothing() {
     // Users ask at the same time, each for its own clients.
     let users = (0..100).map(async |user| {
         let mut random = StdRng::seed_from_u64(user);
-        let (mut denied, mut exceeded) = (0, BTreeSet::new());
+        let mut denied = 0;
+        let mut exceeded = BTreeSet::new();
         for case in 0..100 {
             let body = random_check(&mut random, user);
             // Only reservations take slots.
@@ -194,7 +195,8 @@ async fn explanation_equals_the_decision_that_follows_and_changes_nothing() {
     });
     // All users share one thread with the node, so on a busy host a hundred at once would miss their deadline.
     let (denied, exceeded): (Vec<u32>, Vec<_>) = stream::iter(users).buffer_unordered(20).unzip().await;
-    let (denied, exceeded): (u32, BTreeSet<_>) = (denied.iter().sum(), exceeded.into_iter().flatten().collect());
+    let denied: u32 = denied.iter().sum();
+    let exceeded: BTreeSet<_> = exceeded.into_iter().flatten().collect();
     assert!((2000..8000).contains(&denied), "{denied} of 10000 were denied");
     assert_eq!(exceeded.len(), 4, "each policy was exceeded: {exceeded:?}");
 }

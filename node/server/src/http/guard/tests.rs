@@ -43,7 +43,8 @@ async fn ask(role: Role, callers: Callers, header: Option<(&str, &str)>, origin:
 #[tokio::test]
 async fn route_is_open_only_for_clients_with_its_role_and_domain() {
     let shop = Callers::ClientsOf("shop");
-    let (bearer, header) = ("authorization", |token| Some(("authorization", token)));
+    let bearer = "authorization";
+    let header = |token| Some(("authorization", token));
     for (role, callers, header, part, status, text) in [
         (Role::Decide, shop, header("Bearer shop-token"), None, 200, "done"),
         (Role::Decide, shop, header("Bearer boss-token"), None, 200, "done"),

@@ -26,7 +26,8 @@ pub(super) async fn get(
     State(doors): SharedDoors,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
-    let (rules, name) = (doors.node.rules(), PolicyName { namespace, name });
+    let rules = doors.node.rules();
+    let name = PolicyName { namespace, name };
     if let Some(stored) = rules.overrides().find(&name) {
         return answer::json(StatusCode::OK, &view(&rules, &stored));
     }
@@ -46,7 +47,9 @@ pub(super) async fn digests(State(doors): SharedDoors, RawQuery(query): RawQuery
     let owner = owner(query.as_deref()).map_err(bad_request)?.unwrap_or(Owner::Direct);
     let rules = doors.node.rules();
     let namespaces = rules.overrides().digests(owner).map(|(namespace, digest)| {
-        let (count, expired, digest) = (digest.count, digest.expired, format!("{:016x}", digest.sum));
+        let count = digest.count;
+        let expired = digest.expired;
+        let digest = format!("{:016x}", digest.sum);
         (namespace.to_owned(), NamespaceDigest { count, expired, digest })
     });
     let digests = OverrideDigests {
@@ -70,7 +73,8 @@ fn page(rules: &Rules, query: &ListQuery) -> OverrideList {
         after: query.after.as_ref(),
     };
     let mut page = OverrideList { revision: rules.overrides().revision(), overrides: Vec::new(), next: None };
-    let (mut bytes, mut last) = (0, None);
+    let mut bytes = 0;
+    let mut last = None;
     for (compared, stored) in rules.overrides().list(&filter).enumerate() {
         if page.overrides.len() == query.limit || bytes >= PAGE_BYTES_MAX || compared == COMPARED_MAX {
             page.next = last.as_ref().map(policy_ref);

@@ -16,8 +16,10 @@ async fn shortcut_takes_the_requests_that_the_router_would_let_pass_and_no_other
     let tokens = watch::channel(Arc::new(Tokens::parse(&lines.join("\n")).unwrap())).1;
     let shortcut = Shortcut::new(&alone.doors, &Access::new(Some(tokens), true));
     let origin = Origin { place: PeerAddress::Remote(([127, 0, 0, 1], 1).into()), certificate: None };
-    let (increment, authorize) = ("/rate/increment?client_id=a", "/v1/authorize?domain=default");
-    let (bearer, gateway) = ("authorization", "x-quorate-token");
+    let increment = "/rate/increment?client_id=a";
+    let authorize = "/v1/authorize?domain=default";
+    let bearer = "authorization";
+    let gateway = "x-quorate-token";
     let request = |path, header, token| Request::post(path).header(header, token).body(Body::empty()).unwrap();
     for (path, header, token, status) in [
         (increment, bearer, "Bearer all-token", Some(200)),

@@ -13,7 +13,9 @@ pub(super) fn of(usage: &UsageAnswer) -> String {
     let shared = format!("{},{},{},{}", usage.reporting, usage.members, usage.restarted, usage.seconds);
     for policy in &usage.policies {
         // The name of a policy consists of DNS names, so it is no formula and needs no quotes.
-        let (name, error, domain) = (&policy.policy, policy.error, cell(&policy.domain));
+        let name = &policy.policy;
+        let error = policy.error;
+        let domain = cell(&policy.domain);
         for ClientUsage { client, hits, denied, near_limit, .. } in &policy.clients {
             let entries: Vec<_> = client.iter().map(|(key, value)| format!("{key}={value}")).collect();
             let client = cell(&entries.join(" "));

@@ -31,7 +31,9 @@ impl Executor {
             Some(_) => return Err("NOPROTO unsupported protocol version".into()),
             None => return Err("ERR Protocol version is not an integer or out of range".into()),
         };
-        let (mut index, mut credentials, mut name) = (2, None, None);
+        let mut index = 2;
+        let mut credentials = None;
+        let mut name = None;
         while index < words.len() {
             if words.is(index, "auth") && index + 2 < words.len() {
                 credentials = Some((words.get(index + 1), words.get(index + 2)));

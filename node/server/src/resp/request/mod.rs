@@ -199,7 +199,9 @@ fn header(input: &[u8], invalid: ProtocolError) -> Result<Option<(i64, usize)>, 
 /// Removes the quotes and escapes of the word at the start of `line`, which ends with a line break. Returns how many
 /// bytes the word had, and how many it has now.
 fn unquote(line: &mut [u8]) -> Result<(usize, usize), ProtocolError> {
-    let (mut read, mut written, mut quote) = (0, 0, None);
+    let mut read = 0;
+    let mut written = 0;
+    let mut quote = None;
     let hex = |digit: u8| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
     loop {
         let (byte, length) = match (quote, &line[read..]) {

@@ -144,7 +144,8 @@ impl RespConnection {
                 turn_began = (executed, text_bytes);
                 tokio::task::yield_now().await;
             }
-            let (used, bounds) = (self.used_bytes(), self.command_bounds());
+            let used = self.used_bytes();
+            let bounds = self.command_bounds();
             let words = match self.parser.parse(self.input.rest(), bounds) {
                 Ok(Some(words)) => words,
                 Ok(None) => return Pause::NeedsInput,
@@ -154,7 +155,8 @@ impl RespConnection {
                     return Pause::NextRound;
                 }
             };
-            let (executor, needed) = (&mut self.executor, needed_bytes(words));
+            let executor = &mut self.executor;
+            let needed = needed_bytes(words);
             let has_memory = self.output.len() + executor.pipeline.text_bytes() < UNREAD_BYTES_MAX
                 && reserve(&mut self.memory, executor, used + needed);
             if !executor.fits(words) || (!has_memory && executed > 0) {
@@ -256,7 +258,8 @@ impl RespConnection {
         if self.phase == Phase::Closing {
             return Poll::Ready(Ok(()));
         }
-        let (used, bytes_max) = (self.used_bytes(), self.command_bounds().bytes_max);
+        let used = self.used_bytes();
+        let bytes_max = self.command_bounds().bytes_max;
         let may_grow = |more| reserve(&mut self.memory, &self.executor, used + more);
         // Also when the node stops: what the client has sent until then is answered.
         let Poll::Ready(read) = self.input.poll_read(context, &mut self.stream, bytes_max, may_grow) else {

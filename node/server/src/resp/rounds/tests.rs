@@ -66,7 +66,8 @@ impl TestClient {
 #[tokio::test(flavor = "multi_thread")]
 async fn half_sent_command_and_large_transaction_time_out_but_idleness_does_not() {
     let port = Port::start(SingleNode::ready().await, |service| service.timeouts.input = SHORT).await;
-    let (mut silent, mut used) = (port.send("").await, port.send("PING\n").await);
+    let mut silent = port.send("").await;
+    let mut used = port.send("PING\n").await;
     let mut small_transaction = port.send("MULTI\nPING\n").await;
     let large_transaction = port.send(&format!("MULTI\n{}", "INCR a\n".repeat(2000))).await;
     assert!(large_transaction.rest().await.ends_with("+QUEUED\r\n-ERR EXEC of a large transaction is overdue\r\n"));
@@ -114,7 +115,8 @@ async fn without_shared_memory_pipelines_go_on_and_large_input_gets_errors() {
 #[tokio::test(flavor = "multi_thread")]
 async fn client_that_reads_nothing_is_closed() {
     let port = Port::start(SingleNode::before_bootstrap().await, |service| service.timeouts.unread = SHORT).await;
-    let (mut client, echo) = (port.send("").await, format!("ECHO {}\n", "x".repeat(60_000)));
+    let mut client = port.send("").await;
+    let echo = format!("ECHO {}\n", "x".repeat(60_000));
     let mut sent = 0;
     while client.0.write_all(echo.as_bytes()).await.is_ok() {
         sent += echo.len();
@@ -135,7 +137,8 @@ async fn node_without_a_cluster_answers_errors_also_after_a_half_close() {
 #[tokio::test]
 async fn pipeline_of_local_commands_lets_other_connections_go_first() {
     let port = Port::start(SingleNode::ready().await, |_| {}).await;
-    let (mut busy, mut other) = (port.send("DBSIZE\n").await, port.send("DBSIZE\n").await);
+    let mut busy = port.send("DBSIZE\n").await;
+    let mut other = port.send("DBSIZE\n").await;
     assert_eq!([busy.line().await, other.line().await], [":0", ":0"]);
     busy.send(&format!("{}INCR a\nQUIT\n", "COMMAND\n".repeat(200))).await;
     other.send("INCR a\n").await;
@@ -147,12 +150,14 @@ async fn pipeline_of_local_commands_lets_other_connections_go_first() {
 async fn revoked_token_is_refused_before_its_connection_is_notified() {
     let tokens = |name| Arc::new(Tokens::parse(&Tokens::line(name, "count", name, &[])).unwrap());
     let (file, loaded) = watch::channel(tokens("shop"));
-    let (alone, access) = (SingleNode::before_bootstrap().await, Access::new(Some(loaded), true));
+    let alone = SingleNode::before_bootstrap().await;
+    let access = Access::new(Some(loaded), true);
     let service = Arc::new(RespService::new(&alone.node, &Metrics::new().unwrap(), &access).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut client = TestClient(BufReader::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
     let executor = Executor::new(1, Login::new(access, None), Arc::clone(&service.metrics), RefusalLog::local());
-    let (stream, no_events) = (Box::new(listener.accept().await.unwrap().0), futures::stream::pending().boxed());
+    let stream = Box::new(listener.accept().await.unwrap().0);
+    let no_events = futures::stream::pending().boxed();
     tokio::spawn(RespConnection::new(service, stream, no_events, executor).serve());
     client.send("AUTH shop\n").await;
     assert_eq!(client.line().await, "+OK");

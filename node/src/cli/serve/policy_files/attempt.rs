@@ -50,7 +50,9 @@ async fn propose_in_steps(node: &Node<Tokio>, files: PolicyFiles) -> Attempt {
 
 /// Proposes policies, overrides and the change of the bindings so that they take effect together.
 async fn propose_set(node: &Node<Tokio>, files: PolicyFiles, binding_change: BindingChange) -> Attempt {
-    let (limiter, policies, overrides) = (node.limiter(), files.policies.len(), files.overrides.len());
+    let limiter = node.limiter();
+    let policies = files.policies.len();
+    let overrides = files.overrides.len();
     let bindings = Some(files.bindings.len()).filter(|_| !binding_change.is_empty());
     let outcome = match limiter.plan_overrides(Owner::Files, files.overrides, true, CHANGE_DEADLINE).await {
         Ok(Ok(change)) => limiter.change_set(files.policies, true, change, binding_change, CHANGE_DEADLINE).await,

@@ -70,7 +70,8 @@ fn anti_affinity(desired: &DesiredCluster) -> PodAntiAffinity {
         ..PodAffinityTerm::default()
     };
     let preferred = |weight, topology_key| WeightedPodAffinityTerm { weight, pod_affinity_term: term(topology_key) };
-    let (node, zone) = ("kubernetes.io/hostname", "topology.kubernetes.io/zone");
+    let node = "kubernetes.io/hostname";
+    let zone = "topology.kubernetes.io/zone";
     match desired.spec.placement.spread {
         Spread::Preferred => PodAntiAffinity {
             preferred_during_scheduling_ignored_during_execution: Some(vec![preferred(100, node), preferred(50, zone)]),

@@ -71,8 +71,8 @@ fn descriptors(authorize: &Authorize) -> String {
 /// Keeps the operator's anti-affinity, which separates the voters.
 fn add_affinity(given: Affinity, affinity: &mut Affinity) {
     (affinity.node_affinity, affinity.pod_affinity) = (given.node_affinity, given.pod_affinity);
-    let (given, own) =
-        (given.pod_anti_affinity.unwrap_or_default(), affinity.pod_anti_affinity.get_or_insert_default());
+    let given = given.pod_anti_affinity.unwrap_or_default();
+    let own = affinity.pod_anti_affinity.get_or_insert_default();
     for term in given.required_during_scheduling_ignored_during_execution.into_iter().flatten() {
         own.required_during_scheduling_ignored_during_execution.get_or_insert_default().push(term);
     }

@@ -104,7 +104,8 @@ async fn with_cert_manager() -> (Scene, impl Fn() -> String) {
     let scene = Scene::new_cluster().await;
     let tls = json!({"issuer": "CertManager", "issuerRef": {"name": "company"}});
     scene.kubernetes.change(CLUSTER, &json!({"spec": {"version": "0.2.0", "tls": tls}}));
-    let (authority, kubernetes) = (Authority::new("company").unwrap(), scene.kubernetes.clone());
+    let authority = Authority::new("company").unwrap();
+    let kubernetes = scene.kubernetes.clone();
     let issue = move || {
         let pair = authority.issue(&desired().key().node(), &[], LEAF_VALID).unwrap();
         let data = json!({

@@ -92,7 +92,8 @@ pub(super) fn file(scene: &Scene, path: &str, name: &str) -> String {
 #[tokio::test]
 async fn restored_older_keys_do_not_replace_those_of_the_nodes() {
     let scene = secured().await;
-    let (backup, retired) = (scene.kubernetes.get(STORED).unwrap(), file(&scene, MOUNTED, "ca.crt"));
+    let backup = scene.kubernetes.get(STORED).unwrap();
+    let retired = file(&scene, MOUNTED, "ca.crt");
     rotate(&scene).await;
     let certificate = file(&scene, MOUNTED, "tls.crt");
     scene.kubernetes.put(STORED, backup);

@@ -129,8 +129,8 @@ async fn cluster_restored_by_velero_is_adopted_and_its_nodes_keep_their_keys() {
             .kubernetes
             .change(CLUSTER, &json!({"spec": {"version": "0.2.0", "tls": {}, "rollout": {"strategy": "Manual"}}}));
         scene.reconcile().await.unwrap();
-        let (certificate, template) =
-            (file(&scene, MOUNTED, "tls.crt"), scene.kubernetes.get(SET).unwrap()["spec"].take());
+        let certificate = file(&scene, MOUNTED, "tls.crt");
+        let template = scene.kubernetes.get(SET).unwrap()["spec"].take();
         let paths = || APPLIED.iter().map(|(path, _)| *path).chain([BOOTSTRAP_RECORD, MOUNTED]);
         let labels = Value::from_iter(desired().names.labels());
         for path in paths() {

@@ -53,7 +53,8 @@ fn invalid(binding: Value) -> Value {
 
 #[test]
 fn each_situation_has_its_plan() {
-    let (a, b) = (|routes| binding("shop/a", routes, 1), |routes| binding("shop/b", routes, 2));
+    let a = |routes| binding("shop/a", routes, 1);
+    let b = |routes| binding("shop/b", routes, 2);
     let own = |binding| vec![("operator", binding)];
     let case = |resources, stored| Case { resources, stored, ..Case::default() };
     let stranger = || binding("other/a", &["r"], 1);

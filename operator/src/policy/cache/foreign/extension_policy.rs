@@ -87,7 +87,8 @@ impl AttachedKind for ExtensionPolicy {
 }
 
 fn entry(processor: &Value, object: &DynamicObject) -> Option<Entry> {
-    let (backend, mode) = (&processor["backendRefs"][0], &processor["processingMode"]);
+    let backend = &processor["backendRefs"][0];
+    let mode = &processor["processingMode"];
     let Reference { kind, namespace, name, .. } = field::<Reference>(backend).resolved("Service", object);
     let sends = |attribute: &str| items(&mode["request"]["attributes"]).any(|it| it == attribute);
     let timeout = processor["messageTimeout"].as_str().and_then(|text| text.parse::<quorate_api::Duration>().ok());

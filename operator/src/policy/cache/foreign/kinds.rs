@@ -123,7 +123,8 @@ impl ForeignKind for HttpRoute {
     fn read(object: &DynamicObject) -> Self {
         let resolve = |reference: &Value| field::<Reference>(reference).resolved(Gateway::NAME.kind, object);
         let parent = |reference: &Value| {
-            let (port, reference) = (field(&reference["port"]), resolve(reference));
+            let port = field(&reference["port"]);
+            let reference = resolve(reference);
             let status = items(&object.data["status"]["parents"]).find(|it| resolve(&it["parentRef"]) == reference);
             let found =
                 |type_, value: &str| status.and_then(|it| condition(it, type_)).filter(|it| it["status"] == value);

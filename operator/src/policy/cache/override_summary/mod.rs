@@ -76,8 +76,9 @@ impl OverrideTexts {
 
 impl OverrideContent {
     fn of(mut definition: QuotaOverride) -> Self {
-        let (digest, match_digest, encoded_bytes) =
-            (definition.digest(), definition.match_digest(), definition.encoded_bytes());
+        let digest = definition.digest();
+        let match_digest = definition.match_digest();
+        let encoded_bytes = definition.encoded_bytes();
         let mut large = None;
         if encoded_bytes > CACHED_BYTES_MAX {
             large = Some(Box::new(LargeOverride { encoded_bytes, texts: OverrideTexts::of(&definition) }));

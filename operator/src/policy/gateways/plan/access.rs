@@ -42,8 +42,10 @@ impl<'a> GatewayPlanner<'a> {
 
     /// Plans the grant and the network policy that a namespace needs to call the cluster. The error says what is pending.
     pub(super) fn plan_access(&mut self, cluster: &ClusterFacts, namespace: &str) -> Result<(), Outcome> {
-        let (objects, resource) = (self.inputs.objects, &*cluster.resource);
-        let (key, uid) = (ClusterKey::of(resource), &resource.metadata.uid);
+        let objects = self.inputs.objects;
+        let resource = &*cluster.resource;
+        let key = ClusterKey::of(resource);
+        let uid = &resource.metadata.uid;
         let inherited = &resource.spec.inherited_metadata;
         let mut results = Vec::new();
         if namespace != key.namespace {

@@ -21,7 +21,8 @@ impl GatewayPlanner<'_> {
     /// One listener is enough: the requests for its port and host fail.
     fn invalid_listener(&self, route: &ObjectSummary<HttpRoute>, parent: &RouteParent) -> Option<String> {
         let Reference { kind, namespace, section_name, .. } = &parent.reference;
-        let (objects, owner) = (self.inputs.objects, parent.reference.object());
+        let objects = self.inputs.objects;
+        let owner = parent.reference.object();
         let listeners = if kind == ListenerSet::NAME.kind {
             &objects.listener_sets.index.get(&owner)?.content.invalid_listeners
         } else {

@@ -26,12 +26,13 @@ impl<'a> GatewayPlanner<'a> {
         bound: &BoundRoute<'a, '_>,
         warnings: &mut Vec<StatusWarning>,
     ) -> Result<(), Outcome> {
-        let (policies, route) = (bound.policies, bound.policies.route);
+        let policies = bound.policies;
+        let route = bound.policies.route;
         let watched = &self.inputs.objects.extension_policies;
         watched.check(&route.name.namespace).map_err(unreadable::<ExtensionPolicy>)?;
         let access = self.plan_access(bound.cluster, &route.name.namespace);
-        let (own, in_force) =
-            ((ExtensionPolicy::NAME, render::extension_policy_name(&route.name)), policies.own_in_force());
+        let own = (ExtensionPolicy::NAME, render::extension_policy_name(&route.name));
+        let in_force = policies.own_in_force();
         if let Some(policy) = policies.first_of_users(None)
             && (in_force.is_none() || can_hand_over(bound, policy))
         {
@@ -107,7 +108,9 @@ impl<'a> GatewayPlanner<'a> {
     }
 
     fn check_secured(&self, bound: &BoundRoute<'a, '_>, warnings: &mut Vec<StatusWarning>) -> Result<(), Outcome> {
-        let (cluster, objects, key) = (bound.cluster, self.inputs.objects, &bound.key);
+        let cluster = bound.cluster;
+        let objects = self.inputs.objects;
+        let key = &bound.key;
         for parent in self.envoy_parents(bound.policies.route) {
             // Only a cluster with tokens needs to know the Gateway.
             let gateway = match self.gateway_of(parent) {
@@ -142,7 +145,8 @@ fn can_hand_over(bound: &BoundRoute<'_, '_>, successor: &Extension) -> bool {
 fn unguarded_rule(policies: &Precedence<'_>, carrier: &Extension) -> Option<StatusWarning> {
     let rule =
         policies.route.content.rules.iter().flatten().find(|rule| policies.first_of_users(Some(rule)).is_none())?;
-    let (route, carrier) = (&policies.route.name.name, policy_ref(&carrier.name));
+    let route = &policies.route.name.name;
+    let carrier = policy_ref(&carrier.name);
     let message = format!(
         "anybody's policy on the rule {rule} of HTTPRoute {route} would lift the quota there; add a target with this \
          sectionName to EnvoyExtensionPolicy {carrier}"

@@ -28,7 +28,8 @@ impl<'a> GatewayPlanner<'a> {
         if policies.own_in_force().is_none() {
             return;
         }
-        let (route, binding) = (policy_ref(&policies.route.name), policy_ref(&bound.summary.name));
+        let route = policy_ref(&policies.route.name);
+        let binding = policy_ref(&bound.summary.name);
         let because = format!("on HTTPRoute {route}, whose QuotaBinding {binding} was there first");
         let mut displaced = Vec::new();
         for rule in policies.route.content.rules.iter().map(Option::as_deref) {

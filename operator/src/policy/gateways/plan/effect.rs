@@ -93,7 +93,8 @@ impl<'a> GatewayPlanner<'a> {
         let Some(cluster) = self.inputs.clusters.get(&entry.cluster).filter(|it| it.check_ready().is_ok()) else {
             return Traffic::without_cluster(entry.fail_open);
         };
-        let (objects, gateway) = (self.inputs.objects, self.gateway_of(parent).ok());
+        let objects = self.inputs.objects;
+        let gateway = self.gateway_of(parent).ok();
         let lacks = |binding| missing_step(cluster, objects, &self.certificate_routes, binding, gateway);
         match summary.content.as_ref().ok().and_then(|it| lacks(it)) {
             Some(step) if step.is_certain || entry.fail_open => return Traffic::without_cluster(entry.fail_open),
@@ -119,11 +120,13 @@ impl<'a> GatewayPlanner<'a> {
 
     /// Finds the users' policies that send the requests of a route without a binding to a cluster, which refuses them.
     pub(super) fn find_strays(&mut self) {
-        let (objects, clusters) = (self.inputs.objects, self.inputs.clusters);
+        let objects = self.inputs.objects;
+        let clusters = self.inputs.clusters;
         let sends = |policy: &Extension| {
             policy.generated.is_none() && policy.content.deciding().any(|it| clusters.contains_key(&it.cluster))
         };
-        let (mut routes, mut found) = (BTreeMap::new(), Vec::new());
+        let mut routes = BTreeMap::new();
+        let mut found = Vec::new();
         let mut selecting = BTreeMap::new();
         for policy in objects.extension_policies.index.listed().filter(|policy| sends(policy)) {
             for target in &policy.content.attached.targets {
@@ -163,7 +166,8 @@ impl<'a> GatewayPlanner<'a> {
 }
 
 fn problem_of_acceptance(bound: &BoundRoute<'_, '_>, policy: &Extension, parent: &Reference) -> Option<Outcome> {
-    let (attached, what) = (&policy.content.attached, format!("EnvoyExtensionPolicy {}", policy_ref(&policy.name)));
+    let attached = &policy.content.attached;
+    let what = format!("EnvoyExtensionPolicy {}", policy_ref(&policy.name));
     match attached.acceptance(parent) {
         None => Some(not_accepted_yet(&what)),
         Some(Acceptance::Accepted) => None,

@@ -36,8 +36,8 @@ impl<'a> GatewayPlanner<'a> {
 
     /// Why the operator cannot limit the route under this parent.
     pub(super) fn obstacle(&self, route: &PolicyName, parent: &RouteParent) -> Option<Outcome> {
-        let (route, what) =
-            (&route.name, format!("{} {}", parent.reference.kind, policy_ref(&parent.reference.object())));
+        let route = &route.name;
+        let what = format!("{} {}", parent.reference.kind, policy_ref(&parent.reference.object()));
         match &parent.controller {
             Some(controller) if !parent.is_envoy_gateway() => Some(Outcome::new(
                 Reason::Unsupported,

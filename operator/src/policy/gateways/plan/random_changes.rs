@@ -35,7 +35,8 @@ fn status_and_traffic_agree_after_random_changes() {
     let seeds = std::env::var("SEEDS").map_or(8, |seeds| seeds.parse().unwrap());
     let mut reasons = BTreeSet::new();
     for seed in 0..seeds {
-        let (mut teams, mut model) = (Teams::new(seed), Model::default());
+        let mut teams = Teams::new(seed);
+        let mut model = Model::default();
         model.world.is_enabled = true;
         model.make(&Change::Apply(gateway_object("Gateway", &format!("{GATEWAY_NAMESPACE}/public"), &json!({}))));
         for number in 0..100 {
@@ -60,7 +61,8 @@ impl Model {
     /// The extension policies, the oldest first.
     fn policies(&self) -> String {
         let describe = |policy: &Value| {
-            let (created, spec) = (&policy["metadata"]["creationTimestamp"], &policy["spec"]);
+            let created = &policy["metadata"]["creationTimestamp"];
+            let spec = &policy["spec"];
             let clusters: Vec<_> = items(&spec["extProc"]).map(Self::cluster_of).collect();
             format!("{created} {:?} {} {} {clusters:?}\n", key_of(policy), spec["targetRefs"], spec["targetSelectors"])
         };
@@ -151,8 +153,10 @@ impl Model {
         });
         let mut owned = BTreeSet::new();
         for binding in &bindings {
-            let ([_, team, name], spec) = (key_of(binding), &binding["spec"]);
-            let (cluster, domain) = (text(&spec["clusterRef"]["namespace"]), text(&spec["domain"]));
+            let [_, team, name] = key_of(binding);
+            let spec = &binding["spec"];
+            let cluster = text(&spec["clusterRef"]["namespace"]);
+            let domain = text(&spec["domain"]);
             let routes = items(&spec["targetRefs"]).map(|target| text(&target["name"]));
             let routes: Vec<_> = routes.filter(|route| owned.insert((team.clone(), *route))).collect();
             let rejected =
@@ -190,7 +194,8 @@ impl Model {
         let targets = |spec: &Value, name: &Value, section: &Value| {
             items(&spec["targetRefs"]).any(|it| it["name"] == *name && it["sectionName"] == *section)
         };
-        let (metadata, rule) = (&route["metadata"], &route["spec"]["rules"][rule]["name"]);
+        let metadata = &route["metadata"];
+        let rule = &route["spec"]["rules"][rule]["name"];
         let selects = |spec: &Value| items(&spec["targetSelectors"]).any(|it| it["matchLabels"] == metadata["labels"]);
         let team = text(&metadata["namespace"]);
         let on_rule = oldest(team, &|spec| !rule.is_null() && targets(spec, &metadata["name"], rule));

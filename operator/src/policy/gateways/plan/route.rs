@@ -77,7 +77,8 @@ impl<'a> GatewayPlanner<'a> {
         warnings: &mut Vec<StatusWarning>,
     ) -> Vec<Outcome> {
         let PlannedBinding { summary, delivery } = binding;
-        let (name, parents) = (&policies.route.name, &policies.route.content.parents);
+        let name = &policies.route.name;
+        let parents = &policies.route.content.parents;
         let (Ok(binding), Some(cluster)) = (&summary.content, self.admitting_cluster(summary)) else {
             self.follow_without_cluster(summary, policies);
             return delivery.map(|it| vec![Outcome::of_delivery(summary, it); parents.len()]).unwrap_or_default();

@@ -281,7 +281,8 @@ fn policy_is_retired_before_it_is_deleted_and_keeps_its_backend_meanwhile() {
 fn binding_that_fails_open_skips_unready_pods_once_that_fails_no_request() {
     let skips =
         |world: World| !world.settled().objects[OURS]["spec"]["extProc"][0]["backendSettings"]["healthCheck"].is_null();
-    let (open, closed) = (json!({ "failOpen": true }), json!({ "failOpen": false }));
+    let open = json!({ "failOpen": true });
+    let closed = json!({ "failOpen": false });
     assert!(skips(World::new().binding(&open)) && !skips(World::new()));
     assert!(skips(World::new().binding(&open).settled().binding(&closed)));
     let opened = enforced().binding(&open).settled();

@@ -61,7 +61,8 @@ impl World {
         for ((kind, name), write) in writes {
             match write {
                 ObjectWrite::Create(desired) | ObjectWrite::Update(desired, _) => {
-                    let (patch, new) = (desired.to_json(), json!({ "metadata": { "creationTimestamp": self.now } }));
+                    let patch = desired.to_json();
+                    let new = json!({ "metadata": { "creationTimestamp": self.now } });
                     merge_patch(self.objects.entry(path_of(&patch)).or_insert(new), &patch);
                 }
                 ObjectWrite::Delete(_) => {
@@ -142,7 +143,8 @@ impl World {
         };
         let facts = |it| {
             let resource: Arc<ClusterObject> = Arc::new(serde_json::from_value(it).unwrap());
-            let (key, admission) = (ClusterKey::of(&*resource), Admission::of(&resource));
+            let key = ClusterKey::of(&*resource);
+            let admission = Admission::of(&resource);
             (key, ClusterFacts { resource, admission, secrets: self.secrets.clone(), pods: self.pods })
         };
         plan(&GatewayInputs {

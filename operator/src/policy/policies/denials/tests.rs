@@ -96,7 +96,8 @@ fn restarted_operator_continues_from_the_reported_number() {
 
 #[test]
 fn policy_that_a_pod_does_not_count_has_no_number() {
-    let (a, b) = (summary("shop/a", "edge", 1), summary("shop/b", "edge", 1));
+    let a = summary("shop/a", "edge", 1);
+    let b = summary("shop/b", "edge", 1);
     let mut counts = DenialCounts::default();
     assert_eq!(counts.total(&a, 1), None);
     counts.record("edge-0", answer(2, false));

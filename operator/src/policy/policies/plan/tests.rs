@@ -79,7 +79,8 @@ fn policies_that_expand_on_the_nodes_are_limited_by_that_size() {
 
 #[test]
 fn old_policies_that_grow_displace_no_newer_one() {
-    let (mut scene, grown) = (Scene::new(), large("shop", 120));
+    let mut scene = Scene::new();
+    let grown = large("shop", 120);
     for policy in &grown {
         scene.store("operator", &small(&policy_ref(&policy.name), 1));
     }

@@ -75,7 +75,8 @@ fn response_without_a_leader_majority_or_the_right_id_is_rejected() {
 #[test]
 fn rejection_of_a_set_applies_to_the_policies_that_it_names() {
     let name = |name: &str| PolicyName { namespace: "shop".to_owned(), name: name.to_owned() };
-    let (a, b) = (name("a"), name("b"));
+    let a = name("a");
+    let b = name("b");
     let fault = |path: &str, message: &str| Fault { path: path.to_owned(), message: message.to_owned() };
     let error = |status, faults| CallError {
         pod: "edge-0".to_owned(),

@@ -29,7 +29,9 @@ fn accepted(revision: u64, members: &LiveMembers) -> PolicyState<'_> {
 #[test]
 fn state_of_a_policy_is_reported_as_conditions_and_columns() {
     let rejection = Rejection::new(Reason::NamespaceNotAllowed, "no");
-    let (all, two, none) = (LiveMembers(vec![7, 8, 7]), LiveMembers(vec![7, 6, 7]), LiveMembers(vec![]));
+    let all = LiveMembers(vec![7, 8, 7]);
+    let two = LiveMembers(vec![7, 6, 7]);
+    let none = LiveMembers(vec![]);
     let not_sent = PolicyState::NotSent { why: "no pod responds" };
     let rejected = PolicyState::Rejected { rejection: &rejection, previous: PreviousVersion::None };
     let not_managed = Rejection::new(Reason::NotManaged, "no");
@@ -82,7 +84,8 @@ fn rejection_reports_whether_the_previous_version_is_in_force() {
 
 #[test]
 fn policy_with_a_concurrency_limit_warns_that_gateways_take_no_slots() {
-    let (mut policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7]));
+    let mut policy = policy("shop/search", "edge", 100);
+    let members = LiveMembers(vec![7]);
     let message = |policy: &QuotaPolicy| update(policy, None, &accepted(7, &members), 1).findings[0].message.clone();
     assert_eq!(message(&policy), "RateLimitCluster shop/edge accepts the policy");
     let slots = serde_json::json!({ "name": "slots", "algorithm": "Concurrency", "limit": 5, "holdTimeout": "1m" });
@@ -92,7 +95,8 @@ fn policy_with_a_concurrency_limit_warns_that_gateways_take_no_slots() {
 
 #[test]
 fn policy_that_never_matches_is_accepted_with_a_warning() {
-    let (mut policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7]));
+    let mut policy = policy("shop/search", "edge", 100);
+    let members = LiveMembers(vec![7]);
     policy.spec.count_by = vec!["tenant, user".to_owned()];
     let [found, _] = update(&policy, None, &accepted(7, &members), 1).findings;
     assert_eq!((found.status, found.reason), (True, Reason::Valid));
@@ -101,7 +105,8 @@ fn policy_that_never_matches_is_accepted_with_a_warning() {
 
 #[test]
 fn warnings_of_a_policy_are_listed_while_it_is_accepted() {
-    let (mut policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7]));
+    let mut policy = policy("shop/search", "edge", 100);
+    let members = LiveMembers(vec![7]);
     assert!(update(&policy, None, &accepted(7, &members), 1).status.warnings.is_empty());
     policy.spec.count_by = vec!["tenant, user".to_owned()];
     policy.spec.limits[0].algorithm = quorate_api::spec::Algorithm::Concurrency;
@@ -115,7 +120,8 @@ fn warnings_of_a_policy_are_listed_while_it_is_accepted() {
 
 #[test]
 fn number_of_denied_requests_previous_while_nobody_counts() {
-    let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
+    let policy = policy("shop/search", "edge", 100);
+    let members = LiveMembers(vec![7, 7, 7]);
     let denied = |current: Option<&QuotaPolicyStatus>, state: &PolicyState<'_>, denied| {
         policy_status(&summary(&policy, current), state, counted(denied), &at(1)).status
     };
@@ -130,7 +136,8 @@ fn number_of_denied_requests_previous_while_nobody_counts() {
 
 #[test]
 fn unchanged_status_is_not_written() {
-    let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
+    let policy = policy("shop/search", "edge", 100);
+    let members = LiveMembers(vec![7, 7, 7]);
     let first = changed_status(None, update(&policy, None, &accepted(7, &members), 1).status, false).unwrap();
     assert_eq!(first.limits.as_deref(), Some("100/1m"));
     for settled in [false, true] {
@@ -146,7 +153,8 @@ fn unchanged_status_is_not_written() {
 
 #[test]
 fn joining_or_leaving_member_is_reported_after_a_while() {
-    let (policy, all) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
+    let policy = policy("shop/search", "edge", 100);
+    let all = LiveMembers(vec![7, 7, 7]);
     let enforced = update(&policy, None, &accepted(7, &all), 1).status;
     for blip in [LiveMembers(vec![7, 7]), LiveMembers(vec![7, 7, 0])] {
         let next = update(&policy, Some(&enforced), &accepted(7, &blip), 5).status;
@@ -159,7 +167,8 @@ fn joining_or_leaving_member_is_reported_after_a_while() {
 
 #[test]
 fn change_of_a_policy_and_its_completion_are_reported_immediately() {
-    let (mut policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
+    let mut policy = policy("shop/search", "edge", 100);
+    let members = LiveMembers(vec![7, 7, 7]);
     let enforced = update(&policy, None, &accepted(7, &members), 1).status;
     policy.metadata.generation = Some(2);
     let spreading = update(&policy, Some(&enforced), &accepted(8, &members), 5).status;
@@ -241,7 +250,8 @@ fn status_shows_the_limit_of_every_algorithm() {
             let mut policy = policy("shop/a", "edge", 1);
             policy.spec.limits = vec![serde_json::from_value(limit).unwrap()];
             policy.spec.accounts = (algorithm == Balance).then(quorate_api::spec::AccountsSpec::default);
-            let (summary, members) = (summary(&policy, None), LiveMembers(vec![7]));
+            let summary = summary(&policy, None);
+            let members = LiveMembers(vec![7]);
             assert!(summary.content.is_ok(), "{:?}", summary.content);
             let status = policy_status(&summary, &accepted(7, &members), DeniedRequests::default(), &at(1)).status;
             assert_eq!(status.limits.as_deref(), Some(expected));
@@ -263,7 +273,8 @@ fn number_of_denied_requests_is_rounded_down() {
 
 #[test]
 fn denied_is_the_rounded_count_since_the_nodes_started_as_text() {
-    let (policy, members) = (policy("shop/search", "edge", 100), LiveMembers(vec![7, 7, 7]));
+    let policy = policy("shop/search", "edge", 100);
+    let members = LiveMembers(vec![7, 7, 7]);
     for (since_start, text) in [
         (None, None),
         (Some(0), Some("0")),

@@ -25,7 +25,8 @@ impl PolicyScene {
 
     /// Reconciles, and stops like a crash when this many writes have arrived. Returns false if there were fewer.
     async fn crashes_after(&mut self, writes: usize) -> bool {
-        let (kubernetes, mut arrived) = (self.kubernetes.clone(), 0);
+        let kubernetes = self.kubernetes.clone();
+        let mut arrived = 0;
         kubernetes.writes();
         let crash = poll_fn(|_| {
             arrived += kubernetes.writes().len();

@@ -216,7 +216,8 @@ async fn job_gets_the_labels_node_affinity_resources_and_variables_of_the_spec()
     scene.set_spec(spec).await;
     let cron_job = scene.kubernetes.get(CRON_JOB).unwrap()["spec"].take();
     let pod = &cron_job["jobTemplate"]["spec"]["template"];
-    let (labels, container) = (&pod["metadata"]["labels"], &pod["spec"]["containers"][0]);
+    let labels = &pod["metadata"]["labels"];
+    let container = &pod["spec"]["containers"][0];
     assert_eq!(cron_job["timeZone"], "Europe/Berlin");
     assert_eq!([&labels["team"], &labels["mesh"], &labels["app.kubernetes.io/component"]], ["a", "off", "backup"]);
     assert_eq!(pod["metadata"]["annotations"], json!({"a": "1", "b": "2"}));
