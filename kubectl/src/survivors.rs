@@ -50,7 +50,7 @@ impl fmt::Display for NoPosition {
     }
 }
 
-pub type Survey = Vec<(String, Result<Position, NoPosition>)>;
+pub type PodPositions = Vec<(String, Result<Position, NoPosition>)>;
 
 /// Without `is_stale` it fails unless the node reaches a leader.
 pub fn position(kubectl: &Kubectl, pod: &str, is_stale: bool) -> Result<Position, NoPosition> {
@@ -64,7 +64,7 @@ pub fn position(kubectl: &Kubectl, pod: &str, is_stale: bool) -> Result<Position
     }
 }
 
-pub fn survey(kubectl: &Kubectl, cluster: &str) -> Result<Survey, Failure> {
+pub fn survey(kubectl: &Kubectl, cluster: &str) -> Result<PodPositions, Failure> {
     let mut pods = kubectl.pods(cluster)?;
     pods.sort();
     Ok(pods.into_iter().map(|pod| (pod.clone(), position(kubectl, &pod, true))).collect())
@@ -74,7 +74,7 @@ pub fn survey(kubectl: &Kubectl, cluster: &str) -> Result<Survey, Failure> {
 ///
 /// # Errors
 /// No pod has data, or they have data of different clusters, whose logs cannot be compared.
-pub fn most_recent(survey: &Survey) -> Result<(&str, &Position), Failure> {
+pub fn most_recent(survey: &PodPositions) -> Result<(&str, &Position), Failure> {
     let mut survivors = survey.iter().filter_map(|(pod, position)| Some((pod.as_str(), position.as_ref().ok()?)));
     let Some(best) = survivors.clone().rev().max_by_key(|(_, position)| (position.term, position.index)) else {
         return Err(failure!(
@@ -90,7 +90,7 @@ pub fn most_recent(survey: &Survey) -> Result<(&str, &Position), Failure> {
 }
 
 /// A line for each pod.
-pub fn describe(survey: &Survey) -> String {
+pub fn describe(survey: &PodPositions) -> String {
     let lines = survey.iter().map(|(pod, position)| match position {
         Ok(Position { cluster, term, index }) => format!("  {pod}: cluster {cluster}, term {term}, index {index}"),
         Err(why) => format!("  {pod}: {why}"),
@@ -104,7 +104,7 @@ pub fn source_of_backup(kubectl: &Kubectl, cluster: &str, is_stale: bool) -> Res
     if is_stale {
         return most_recent(&survey(kubectl, cluster)?).map(|(pod, _)| pod.to_owned());
     }
-    let mut failures = Survey::new();
+    let mut failures = PodPositions::new();
     for pod in kubectl.pods(cluster)? {
         match position(kubectl, &pod, false) {
             Ok(_) => return Ok(pod),

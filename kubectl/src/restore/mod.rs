@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use crate::backup_file::{self, fingerprint};
 use crate::failure::{Failure, failure};
 use crate::kubectl::{Direction, Kubectl, has_condition, name, printable, why_operator_holds};
-use crate::survivors::{self, NoPosition, Survey};
+use crate::survivors::{self, NoPosition, PodPositions};
 use steps::{ClusterSnapshot, Step, if_machine_is_dead};
 
 /// The annotation that the operator gives a claim whose node has data of a cluster.
@@ -115,12 +115,12 @@ pub fn restore(kubectl: &Kubectl, cluster: &str, file: &Path, args: &RestoreArgs
 }
 
 /// A pod on a dead machine still counts as started.
-fn responds(pod: &str, survey: &Survey) -> bool {
+fn responds(pod: &str, survey: &PodPositions) -> bool {
     survey.iter().any(|(name, position)| name == pod && !matches!(position, Err(NoPosition::Unreachable(_))))
 }
 
 /// The claims of the survivors, and those of members that do not respond, which may be more recent.
-fn may_have_data(claim: &Value, survey: &Survey) -> bool {
+fn may_have_data(claim: &Value, survey: &PodPositions) -> bool {
     match survey.iter().find(|(pod, _)| name(claim) == format!("data-{pod}")) {
         Some((_, Ok(_))) => true,
         Some((_, Err(NoPosition::Empty))) => false,
@@ -142,7 +142,7 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    fn volumes_to_keep(&self, snapshot: &ClusterSnapshot, survey: &Survey) -> Vec<Volume> {
+    fn volumes_to_keep(&self, snapshot: &ClusterSnapshot, survey: &PodPositions) -> Vec<Volume> {
         let volumes = snapshot.claims().filter(|claim| may_have_data(claim, survey)).filter_map(|claim| {
             let path = format!("{}/{}", claim["metadata"]["namespace"].as_str()?, name(claim));
             Some(Volume { name: claim["spec"]["volumeName"].as_str()?.to_owned(), claim: path })

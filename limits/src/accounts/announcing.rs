@@ -28,28 +28,33 @@ pub(super) fn announce(state: &mut ReplicatedState, address: PeriodAddress) -> O
     draft.finish().store_as_step(state);
     let is_cut_off = !due.is_empty() && state.level.announces_cut_offs() && note_cut_off(state, address);
     for threshold in due {
-        write_event(state, policy, shown.clone(), Occasion { threshold, is_denied: false, is_cut_off });
+        write_event(state, policy, shown.clone(), EventOccasion { threshold, is_denied: false, is_cut_off });
     }
     Some(())
 }
 
 /// Why an event is written.
 #[derive(Clone, Copy)]
-pub(super) struct Occasion {
+pub(super) struct EventOccasion {
     threshold: u16,
     is_denied: bool,
     is_cut_off: bool,
 }
 
-pub(super) const DENIAL: Occasion = Occasion { threshold: USED_UP, is_denied: true, is_cut_off: true };
+pub(super) const DENIAL: EventOccasion = EventOccasion { threshold: USED_UP, is_denied: true, is_cut_off: true };
 
-pub(super) fn write_event(state: &mut ReplicatedState, policy: PolicyId, period: AccountPeriod, occasion: Occasion) {
+pub(super) fn write_event(
+    state: &mut ReplicatedState,
+    policy: PolicyId,
+    period: AccountPeriod,
+    occasion: EventOccasion,
+) {
     let Some(row) = state.table.row(policy) else { return };
     let name = &row.policy.name;
     let domain = row.policy.domain.clone();
     let at = state.account_clock().today;
     let [_, id] = state.events.span(&state.settings, &name.namespace);
-    let Occasion { threshold, is_denied, is_cut_off } = occasion;
+    let EventOccasion { threshold, is_denied, is_cut_off } = occasion;
     let is_cut_off = state.level.announces_cut_offs().then_some(is_cut_off);
     let event = Event { id, at, policy: name.name.clone(), domain, threshold, period, is_denied, is_cut_off };
     state.events.add(&name.namespace, &event);

@@ -6,7 +6,7 @@ use super::{load, update_terms};
 use crate::log::command::CounterId;
 use crate::policy::{Enforcement, PolicyId};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book};
+use crate::tables::accounts::{Account, AccountBook};
 
 /// Returns whether the limit of this period denies its client now. If so, the next denial needs no event of its own.
 pub(super) fn note_cut_off(state: &mut ReplicatedState, address: PeriodAddress) -> bool {
@@ -42,7 +42,7 @@ fn denying_accounts(state: &ReplicatedState, address: PeriodAddress) -> Option<V
 }
 
 /// Whether the present period admits nothing, even if all reservations are released.
-fn is_used_up(state: &ReplicatedState, policy: PolicyId, mut account: Account, book: &Book) -> bool {
+fn is_used_up(state: &ReplicatedState, policy: PolicyId, mut account: Account, book: &AccountBook) -> bool {
     let clock = state.account_clock();
     if let Some(calendar) = &book.calendar {
         account.enter(account.estimate_period(calendar, clock), false, calendar, book, clock);

@@ -11,7 +11,7 @@ use super::siblings::sibling;
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, AccountClock, Book, PeriodId};
+use crate::tables::accounts::{Account, AccountBook, AccountClock, PeriodId};
 
 /// A period that has drawn from the balance.
 struct Debtor {
@@ -82,7 +82,7 @@ fn changed_accounts(
     Some(accounts.into_iter().map(|(account, book)| Draft::new(state, policy, account, book).finish()).collect())
 }
 
-fn latest_first(accounts: &[(Account, &Book)], payer: u64, clock: AccountClock<'_>) -> Vec<Debtor> {
+fn latest_first(accounts: &[(Account, &AccountBook)], payer: u64, clock: AccountClock<'_>) -> Vec<Debtor> {
     let mut debtors = Vec::new();
     for (position, (account, book)) in accounts.iter().enumerate() {
         for tally in account.older().iter().chain([account.newest()]) {

@@ -25,10 +25,10 @@ fn write_denied_accounts(state: &mut ReplicatedState, charges: &[Charge], denial
     let clock = context.account_clock();
     let may_be_stale = charges.iter().any(|charge| charge.sets_keys() && context.may_have_stale_plan(charge));
     for denied in context.denied_accounts(charges, denial) {
-        let DeniedAccount { policy, account, book, novelty, has_event } = denied;
+        let DeniedAccount { policy, account, book, new_part, has_event } = denied;
         let shown = has_event.then(|| account.show(account.newest(), account.client(book), book, clock));
         events.extend(shown.map(|period| (policy, account.id, period)));
-        let draft = Draft::new(state, policy, account, book).with_novelty(novelty).with_stale_plan(may_be_stale);
+        let draft = Draft::new(state, policy, account, book).with_new_part(new_part).with_stale_plan(may_be_stale);
         writes.push(draft.finish());
     }
     commit_all(state, writes);

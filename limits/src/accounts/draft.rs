@@ -2,11 +2,11 @@
 
 use super::load;
 use super::siblings::sibling;
-use crate::decide::Novelty;
+use crate::decide::NewAccountPart;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book, CreditChange, ExcessBefore, PeriodEdit, PeriodId};
+use crate::tables::accounts::{Account, AccountBook, CreditChange, ExcessBefore, PeriodEdit, PeriodId};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::counters::Label;
 
@@ -24,13 +24,13 @@ pub(super) struct Draft<'a> {
     state: &'a ReplicatedState,
     policy: PolicyId,
     account: Account,
-    book: &'a Book,
+    book: &'a AccountBook,
     effects: Effects,
 }
 
 /// What a commit does after it has stored an account.
 pub(super) struct Effects {
-    pub novelty: Novelty,
+    pub new_part: NewAccountPart,
     pub may_have_stale_plan: bool,
     /// The book of the balance that pays for new excess.
     pub payer: Option<u64>,
@@ -51,15 +51,19 @@ impl<'a> Draft<'a> {
     }
 
     /// For an account that the caller has loaded, and may have given keys, a plan or a new period.
-    pub fn new(state: &'a ReplicatedState, policy: PolicyId, account: Account, book: &'a Book) -> Self {
-        let effects =
-            Effects { novelty: Novelty::None, may_have_stale_plan: false, payer: book.payer(), periods: Vec::new() };
+    pub fn new(state: &'a ReplicatedState, policy: PolicyId, account: Account, book: &'a AccountBook) -> Self {
+        let effects = Effects {
+            new_part: NewAccountPart::None,
+            may_have_stale_plan: false,
+            payer: book.payer(),
+            periods: Vec::new(),
+        };
         Self { state, policy, account, book, effects }
     }
 
     /// Says which part of the account is not stored yet.
-    pub fn with_novelty(mut self, novelty: Novelty) -> Self {
-        self.effects.novelty = novelty;
+    pub fn with_new_part(mut self, new_part: NewAccountPart) -> Self {
+        self.effects.new_part = new_part;
         self
     }
 
@@ -79,7 +83,7 @@ impl<'a> Draft<'a> {
         &self.account
     }
 
-    pub fn book(&self) -> &'a Book {
+    pub fn book(&self) -> &'a AccountBook {
         self.book
     }
 
@@ -148,7 +152,10 @@ impl AccountWrite {
     /// Stores the result of [`Draft::edit_as_step`], from which nothing follows.
     pub fn store_as_step(self, state: &mut ReplicatedState) {
         let effects = self.put(state);
-        debug_assert!(effects.periods.is_empty() && effects.novelty == Novelty::None, "this change needs `commit`");
+        debug_assert!(
+            effects.periods.is_empty() && effects.new_part == NewAccountPart::None,
+            "this change needs `commit`"
+        );
     }
 
     /// The first step of a commit. Returns the remaining ones.

@@ -15,7 +15,7 @@ use super::debt::divide_debt;
 use super::draft::{AccountWrite, EditedPeriod, PeriodAddress};
 use super::siblings::sibling;
 use super::{load, note_period};
-use crate::decide::{FollowUp, Novelty};
+use crate::decide::{FollowUp, NewAccountPart};
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
@@ -35,9 +35,9 @@ pub(super) fn commit_all(state: &mut ReplicatedState, writes: impl IntoIterator<
         let policy = write.policy;
         let id = write.id;
         let effects = write.put(state);
-        has_new_account |= effects.novelty.is_new_account();
-        if effects.novelty != Novelty::None {
-            note_period(state, policy, id, effects.novelty);
+        has_new_account |= effects.new_part.is_new_account();
+        if effects.new_part != NewAccountPart::None {
+            note_period(state, policy, id, effects.new_part);
         }
         if effects.may_have_stale_plan {
             state.terms_pass.enqueue(policy, id);
@@ -76,7 +76,7 @@ fn move_credit(state: &mut ReplicatedState, address: PeriodAddress, payer: Optio
 pub(crate) fn follow_up(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, task: FollowUp) {
     match task {
         FollowUp::Announce(period) => _ = announce(state, PeriodAddress { policy, account: id, period }),
-        FollowUp::NotePeriod(novelty) => note_period(state, policy, id, novelty),
+        FollowUp::NotePeriod(new_part) => note_period(state, policy, id, new_part),
         FollowUp::DivideDebt => divide_debt(state, policy, id),
         FollowUp::Refresh => state.terms_pass.enqueue(policy, id),
     }

@@ -6,7 +6,7 @@ use crate::log::accounts::AccountOutcome;
 use crate::log::command::CounterId;
 use crate::policy::{PolicyId, PolicyName};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book};
+use crate::tables::accounts::{Account, AccountBook};
 
 /// `None` if the policy has no accounts. The client's adjustments stay, so that none counts again; they have no name in them.
 pub(super) fn forget(
@@ -29,12 +29,12 @@ pub(super) fn forget_retired(
 ) -> Option<AccountOutcome> {
     let (policy, _) = state.table.find_accounts(policy, state.now)?;
     let ids = accounts.iter().copied().map(CounterId);
-    let ids: Vec<_> = ids.filter(|id| stored_book(state, policy, *id).is_some_and(Book::is_retired)).collect();
+    let ids: Vec<_> = ids.filter(|id| stored_book(state, policy, *id).is_some_and(AccountBook::is_retired)).collect();
     Some(remove(state, policy, &ids))
 }
 
 /// The book of an account, even of an idle one that awaits the sweep. A longer period or `keepPeriods` would bring that back.
-fn stored_book(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<&Book> {
+fn stored_book(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<&AccountBook> {
     let account = Account::decode(id, &state.counters.get(id, policy)?)?;
     state.table.row(policy)?.books.kept(state.now).find(|book| account.is_in(book))
 }

@@ -7,7 +7,7 @@ use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::policy::conditions::value_of;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::Book;
+use crate::tables::accounts::AccountBook;
 use crate::tables::counters::{Counter, CounterKind, CounterShard};
 use crate::tables::identity::CounterIdentity;
 use crate::tables::policy_table::PolicyRow;
@@ -39,9 +39,10 @@ pub(super) fn ids_by_book<'a>(
     state: &'a ReplicatedState,
     row: &'a PolicyRow,
     client: &'a [(String, String)],
-) -> impl Iterator<Item = (&'a Book, [CounterId; 2])> {
-    let values =
-        |book: &Book| book.keys.iter().map(|key| value_of(client, key).map(Cow::Borrowed)).collect::<Option<Vec<_>>>();
+) -> impl Iterator<Item = (&'a AccountBook, [CounterId; 2])> {
+    let values = |book: &AccountBook| {
+        book.keys.iter().map(|key| value_of(client, key).map(Cow::Borrowed)).collect::<Option<Vec<_>>>()
+    };
     let most = row.books.kept(state.now).filter_map(values).map(|values| values.len()).max();
     row.books.kept(state.now).filter(move |book| Some(book.keys.len()) == most).filter_map(move |book| {
         let given = values(book)?;
@@ -74,7 +75,7 @@ pub(super) fn visit(
     (listed, next)
 }
 
-pub(super) fn keys_of<'a>(books: impl Iterator<Item = &'a Book>) -> Vec<String> {
+pub(super) fn keys_of<'a>(books: impl Iterator<Item = &'a AccountBook>) -> Vec<String> {
     distinct(books.flat_map(|book| &book.keys).map(String::as_str))
 }
 

@@ -39,11 +39,11 @@ pub(crate) use crate::decide::TermsSource;
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book};
+use crate::tables::accounts::{Account, AccountBook};
 use crate::tables::algorithm::CounterValue;
 
 /// The account in a counter of this policy, with its book.
-fn load(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<(Account, &Book)> {
+fn load(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<(Account, &AccountBook)> {
     let books = &state.table.row(policy)?.books;
     let clock = state.account_clock();
     Account::read(id, &state.counters.get(id, policy)?, books, clock)
@@ -54,7 +54,7 @@ fn terms_source(state: &ReplicatedState, policy: PolicyId) -> Option<TermsSource
 }
 
 /// Gives an account the keys of another account of its client, if those are newer. Returns whether they are.
-fn inherit_keys(state: &ReplicatedState, policy: PolicyId, account: &mut Account, book: &Book) -> bool {
+fn inherit_keys(state: &ReplicatedState, policy: PolicyId, account: &mut Account, book: &AccountBook) -> bool {
     state.decision_context(state.now).inherit_keys(policy, account, book)
 }
 
@@ -67,7 +67,7 @@ fn with_latest_keys(state: &ReplicatedState, policy: PolicyId, id: CounterId, va
 }
 
 /// Gives an account the latest keys of its client, and its open period the plan that they select. `None` if the policy has gone.
-fn update_terms(state: &ReplicatedState, policy: PolicyId, account: &mut Account, book: &Book) -> Option<()> {
+fn update_terms(state: &ReplicatedState, policy: PolicyId, account: &mut Account, book: &AccountBook) -> Option<()> {
     inherit_keys(state, policy, account, book);
     terms_source(state, policy)?.update(account, book, state.account_clock());
     Some(())

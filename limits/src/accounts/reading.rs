@@ -18,7 +18,7 @@ use crate::log::command::CounterId;
 use crate::policy::conditions::value_of;
 use crate::policy::{Policy, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, AccountClock, Book, DatePeaks, EndRange, OpenCharges};
+use crate::tables::accounts::{Account, AccountBook, AccountClock, DateRewinds, EndRange, OpenCharges};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::counters::CounterKind;
 use crate::tables::override_table::OverrideTable;
@@ -64,7 +64,7 @@ pub struct AccountPage {
     statements: Arc<Statements>,
     unsettled: UnsettledPeriods,
     times: (ClusterTime, Date),
-    peaks: DatePeaks,
+    peaks: DateRewinds,
     open: OpenCharges,
 }
 
@@ -158,7 +158,7 @@ impl AccountPage {
         &self.policy.1
     }
 
-    fn books(&self) -> impl Iterator<Item = &Book> {
+    fn books(&self) -> impl Iterator<Item = &AccountBook> {
         self.table.row(self.policy.0).into_iter().flat_map(|row| row.books.kept(self.times.0))
     }
 
@@ -180,7 +180,7 @@ impl AccountPage {
     /// Whether the page of this client has every period whose client has these values. Otherwise some accounts have further keys,
     /// and only a visit of all accounts finds them.
     pub fn is_whole(&self, client: &[(String, String)]) -> bool {
-        let is_named = |book: &Book| book.keys.iter().all(|key| value_of(client, key).is_some());
+        let is_named = |book: &AccountBook| book.keys.iter().all(|key| value_of(client, key).is_some());
         self.books().filter(|book| has_keys(book, client)).all(is_named)
     }
 
@@ -246,7 +246,12 @@ impl AccountPage {
             .chain(self.running.iter().filter(move |_| span == PeriodSpan::Open).cloned())
     }
 
-    fn ended_periods(&self, account: &Account, book: &Book, ends: EndRange) -> Vec<(AccountPosition, AccountPeriod)> {
+    fn ended_periods(
+        &self,
+        account: &Account,
+        book: &AccountBook,
+        ends: EndRange,
+    ) -> Vec<(AccountPosition, AccountPeriod)> {
         let mut ended = account.ended(book, self.clock());
         ended.retain(|tally| ends.contains(tally.end()));
         let client = if ended.is_empty() { Arc::default() } else { account.client(book) };
@@ -259,7 +264,7 @@ impl AccountPage {
 
     /// With the terms that apply now. A client that has used nothing in the present period has an empty one, unless its limit is
     /// gone.
-    fn open_period(&self, mut account: Account, book: &Book) -> Option<(AccountPosition, AccountPeriod)> {
+    fn open_period(&self, mut account: Account, book: &AccountBook) -> Option<(AccountPosition, AccountPeriod)> {
         let row = self.table.row(self.policy.0)?;
         let clock = self.clock();
         if let Some(calendar) = book.calendar.as_ref().filter(|_| account.has_ended(clock)) {
@@ -280,7 +285,7 @@ impl AccountPage {
     }
 }
 
-fn has_keys(book: &Book, client: &[(String, String)]) -> bool {
+fn has_keys(book: &AccountBook, client: &[(String, String)]) -> bool {
     client.iter().all(|(key, _)| book.keys.contains(key))
 }
 

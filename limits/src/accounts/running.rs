@@ -11,14 +11,14 @@ use crate::policy::conditions::value_of;
 use crate::policy::quota_override::Overridden;
 use crate::state::ReplicatedState;
 use crate::tables::accounts::cover::PeriodPlan;
-use crate::tables::accounts::{Account, Book};
+use crate::tables::accounts::{Account, AccountBook};
 
 /// The open period that a plain counter above 0 would have as an account, under the plan that the values of its client select.
 /// `id` is the counter of that client in the book.
 pub(crate) fn running_period(
     state: &ReplicatedState,
     policy: PolicyId,
-    book: &Book,
+    book: &AccountBook,
     id: CounterId,
     client: &[(String, String)],
 ) -> Option<AccountPeriod> {

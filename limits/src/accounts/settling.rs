@@ -11,7 +11,7 @@ use super::siblings::sibling;
 use super::unused::remove_unused;
 use super::{load, update_terms};
 use crate::base::time::ClusterTime;
-use crate::decide::Novelty;
+use crate::decide::NewAccountPart;
 use crate::log::accounts::GivenBack;
 use crate::log::command::CounterId;
 use crate::state::ReplicatedState;
@@ -222,7 +222,7 @@ pub(crate) fn settle_earlier(
     account.enter(account.estimate_period(calendar, clock), false, calendar, book, clock);
     update_terms(state, charge.policy, &mut account, book)?;
     let mut draft = Draft::new(state, charge.policy, account, book)
-        .with_novelty(if has_ended { Novelty::Period } else { Novelty::None })
+        .with_new_part(if has_ended { NewAccountPart::Period } else { NewAccountPart::None })
         .with_payer(book.payer_of_reservation(charge.revision));
     let result = draft.edit_period(draft.account().newest_id(), |period| period.settle_inherited(difference))?;
     draft.finish().commit(state);

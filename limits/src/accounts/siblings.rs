@@ -6,7 +6,7 @@ use super::{load, update_terms};
 use crate::log::accounts::AccountPeriod;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book, Tally};
+use crate::tables::accounts::{Account, AccountBook, Tally};
 use crate::tables::identity::CounterIdentity;
 
 /// The account that the client of this one has in the book with that number.
@@ -15,7 +15,7 @@ pub(super) fn sibling<'a>(
     policy: PolicyId,
     account: &Account,
     book: u64,
-) -> Option<(Account, &'a Book)> {
+) -> Option<(Account, &'a AccountBook)> {
     let row = state.table.row(policy)?;
     let client = account.client_values();
     let values: Vec<_> = client.iter().map(Cow::Borrowed).collect();
@@ -24,12 +24,16 @@ pub(super) fn sibling<'a>(
 }
 
 /// The book whose periods overflow to this one now.
-pub(super) fn source_of<'a>(state: &'a ReplicatedState, policy: PolicyId, book: &Book) -> Option<&'a Book> {
+pub(super) fn source_of<'a>(
+    state: &'a ReplicatedState,
+    policy: PolicyId,
+    book: &AccountBook,
+) -> Option<&'a AccountBook> {
     state.table.row(policy)?.books.kept(state.now).find(|other| other.payer() == Some(book.number))
 }
 
 /// What reservations need of a balance. 0 for any other account.
-pub(super) fn reserved_of(state: &ReplicatedState, policy: PolicyId, balance: &Account, book: &Book) -> u64 {
+pub(super) fn reserved_of(state: &ReplicatedState, policy: PolicyId, balance: &Account, book: &AccountBook) -> u64 {
     let source = source_of(state, policy, book).and_then(|source| sibling(state, policy, balance, source.number));
     let Some((mut account, book)) = source else { return 0 };
     update_terms(state, policy, &mut account, book);
@@ -42,7 +46,7 @@ pub(super) fn show(
     policy: PolicyId,
     account: &Account,
     tally: &Tally,
-    book: &Book,
+    book: &AccountBook,
 ) -> AccountPeriod {
     let period = account.show(tally, account.client(book), book, state.account_clock());
     period.with_reserved_credit(reserved_of(state, policy, account, book))

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use super::load;
 use crate::base::date::Date;
-use crate::decide::Novelty;
+use crate::decide::NewAccountPart;
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{AccountClock, Book, EndRange};
+use crate::tables::accounts::{AccountBook, AccountClock, EndRange};
 use crate::tables::policy_table::PolicyRow;
 use crate::tables::reservation_table::ReservedCharge;
 use crate::tables::statements::{
@@ -87,11 +87,11 @@ pub(super) struct Statement<'a> {
 }
 
 impl Statement<'_> {
-    fn books(&self) -> impl Iterator<Item = &Book> {
+    fn books(&self) -> impl Iterator<Item = &AccountBook> {
         self.row.books.all().filter(|book| self.name.is_none_or(|name| name == &*book.name))
     }
 
-    pub fn calendar_books(&self) -> impl Iterator<Item = &Book> {
+    pub fn calendar_books(&self) -> impl Iterator<Item = &AccountBook> {
         self.books().filter(|book| book.calendar.is_some())
     }
 
@@ -163,7 +163,7 @@ impl Statement<'_> {
 }
 
 /// Whether a span may have the end of a book's period that was running at a restore.
-fn has_running(span: EndRange, restore: EndRange, book: &Book, is_varied: bool) -> bool {
+fn has_running(span: EndRange, restore: EndRange, book: &AccountBook, is_varied: bool) -> bool {
     let Some(calendar) = &book.calendar else { return false };
     let mut last = calendar.bounds(Date::from_seconds(restore.last)).end;
     if is_varied {
@@ -174,16 +174,16 @@ fn has_running(span: EndRange, restore: EndRange, book: &Book, is_varied: bool) 
 }
 
 /// The step of a commit for an account whose newest period has begun, or has got another end.
-pub(crate) fn note_period(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, novelty: Novelty) {
+pub(crate) fn note_period(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, new_part: NewAccountPart) {
     change_statements(state, |state, statements| {
         let (account, book) = load(state, policy, id).filter(|(_, book)| book.calendar.is_some())?;
         let row = state.table.row(policy)?;
         let clock = state.account_clock();
         let statements = Arc::make_mut(statements);
-        if let Novelty::Adoption { end } = novelty {
+        if let NewAccountPart::Adoption { end } = new_part {
             statements.note_adoption(policy, book, id, end);
         }
-        if novelty == Novelty::End && account.open_charges(account.newest(), clock).all.count > 0 {
+        if new_part == NewAccountPart::End && account.open_charges(account.newest(), clock).all.count > 0 {
             statements.note_correction(policy, book, account.newest().end(), clock.now);
         }
         if statements.note_periods(policy, &account, book, clock) {

@@ -9,7 +9,7 @@ use crate::log::accounts::Adjustment;
 use crate::log::command::CounterId;
 use crate::policy::{Policy, PolicyId, PolicyName};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book, PeriodId, StoredAdjustment, Tally};
+use crate::tables::accounts::{Account, AccountBook, PeriodId, StoredAdjustment, Tally};
 use crate::tables::algorithm::CounterWords;
 use crate::tables::counters::CounterKind;
 
@@ -62,7 +62,7 @@ fn is_period_listed(state: &ReplicatedState, policy: PolicyId, stored: &StoredAd
 }
 
 /// `None` if the account no longer lists it.
-fn listed_period(state: &ReplicatedState, period: PeriodId, account: &Account, book: &Book) -> Option<Tally> {
+fn listed_period(state: &ReplicatedState, period: PeriodId, account: &Account, book: &AccountBook) -> Option<Tally> {
     if period == account.newest_id() {
         return Some(account.newest().clone());
     }
@@ -75,7 +75,7 @@ pub(super) fn show_adjustment(
     state: &ReplicatedState,
     stored: StoredAdjustment,
     account: &Account,
-    book: &Book,
+    book: &AccountBook,
 ) -> Adjustment {
     let period = stored.period.and_then(|period| listed_period(state, period, account, book));
     let mut shown = Adjustment { client: Some(account.client(book)), ..stored.shown };
@@ -91,7 +91,7 @@ fn account_of<'a>(
     state: &'a ReplicatedState,
     policy: PolicyId,
     stored: &StoredAdjustment,
-) -> Option<(Account, &'a Book)> {
+) -> Option<(Account, &'a AccountBook)> {
     let is_same = |account: &Account| stored.period.is_none_or(|it| it.account == account.newest_id().account);
     load(state, policy, stored.account).filter(|(account, _)| is_same(account))
 }

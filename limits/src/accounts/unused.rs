@@ -11,7 +11,7 @@ use super::{load, terms_source};
 use crate::log::command::CounterId;
 use crate::policy::conditions::value_of;
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, Book};
+use crate::tables::accounts::{Account, AccountBook};
 use crate::tables::identity::CounterIdentity;
 
 /// `ended` are the periods of the reservations that have just ended.
@@ -36,7 +36,7 @@ fn unused_accounts(
 ) -> Option<Vec<CounterId>> {
     let policy = address.policy;
     let terms = terms_source(state, policy)?;
-    let is_unused = |account: &Account, book: &Book| {
+    let is_unused = |account: &Account, book: &AccountBook| {
         let was_reserved = |period| ended.contains(&PeriodAddress { policy, account: account.id, period });
         account.is_unused(book, state.account_clock(), was_reserved)
     };
@@ -46,7 +46,7 @@ fn unused_accounts(
     }
     let row = terms.row;
     let client = account.client(book);
-    let account_in = |other: &Book| {
+    let account_in = |other: &AccountBook| {
         let values: Option<Vec<_>> = other.keys.iter().map(|key| value_of(&client, key).map(Cow::Borrowed)).collect();
         let identity = CounterIdentity::of_book(&state.settings.secret, &row.policy.name, other);
         load(state, policy, identity.with(&values?))

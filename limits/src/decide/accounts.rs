@@ -5,7 +5,7 @@ mod overflow;
 use super::DecisionContext;
 use super::demand::{Admission, Demand};
 use super::late::Placement;
-use super::novelty::Novelty;
+use super::new_part::NewAccountPart;
 use super::opening::{AccountTarget, OpenAccount, Purpose};
 use super::writes::{FollowUp, Write, Writes};
 use crate::base::date::Date;
@@ -165,7 +165,7 @@ impl DecisionContext<'_> {
         let charge = charged.charge;
         let (first, earlier) = writes.get(charged.id).map_or((None, 0), |write| (write.charged.clone(), write.hits));
         // A charge without terms that only reads has no name with it.
-        if open.novelty.is_new_account()
+        if open.new_part.is_new_account()
             && let Some(first) = first.as_ref().and_then(|value| Account::decode(charged.id, value))
         {
             open.account.name_like(&first);
@@ -195,15 +195,15 @@ impl DecisionContext<'_> {
         let value = if is_denied {
             None
         } else if is_added {
-            if open.novelty != Novelty::None && self.level.has_statements() {
-                let novelty = if first.is_none() { open.novelty } else { Novelty::Period };
-                writes.accounts.follow_ups.push((charge.policy, id, FollowUp::NotePeriod(novelty)));
+            if open.new_part != NewAccountPart::None && self.level.has_statements() {
+                let new_part = if first.is_none() { open.new_part } else { NewAccountPart::Period };
+                writes.accounts.follow_ups.push((charge.policy, id, FollowUp::NotePeriod(new_part)));
             }
             writes.accounts.only_for_keys.extend(is_only_for_keys.then_some(id));
             if let Some(calendar) = open.unresolved {
                 writes.accounts.unresolved.push((id, calendar));
             }
-            writes.accounts.has_new |= open.novelty.is_new_account();
+            writes.accounts.has_new |= open.new_part.is_new_account();
             Some(open.account.store(open.book))
         } else if first.is_none() && charge.sets_keys() {
             self.set_terms_only(charged, open, writes)

@@ -8,23 +8,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::DecisionContext;
 use super::accounts::{AccountDemand, ChargedLimit};
-use super::novelty::Novelty;
+use super::new_part::NewAccountPart;
 use super::opening::{AccountTarget, OpenAccount, Purpose};
 use crate::base::key_positions::KeyPositions;
 use crate::log::command::{Charge, CounterId};
 use crate::log::outcome::Decision;
 use crate::policy::{Enforcement, PolicyId};
 use crate::tables::accounts::announced::USED_UP;
-use crate::tables::accounts::{Account, Book, Room};
+use crate::tables::accounts::{Account, AccountBook, Room};
 use crate::tables::policy_table::PolicyRow;
 
 /// An account as a denial leaves it.
 pub(crate) struct DeniedAccount<'a> {
     pub policy: PolicyId,
     pub account: Account,
-    pub book: &'a Book,
-    /// That of an account that exists is always [`Novelty::None`].
-    pub novelty: Novelty,
+    pub book: &'a AccountBook,
+    /// That of an account that exists is always [`NewAccountPart::None`].
+    pub new_part: NewAccountPart,
     /// Whether an event must report the denial.
     pub has_event: bool,
 }
@@ -78,16 +78,16 @@ impl<'a> DecisionContext<'a> {
                 let room = period.room(open.account.open_charges(period, clock));
                 by_overflows.push(OverflowDenial { counters, needed: demand.needed, room });
             }
-            let (mut account, novelty) = if open.novelty.is_new_account() {
+            let (mut account, new_part) = if open.new_part.is_new_account() {
                 if !adopted.contains(charge.counters.as_slice()) || open.unresolved.is_some() {
                     continue;
                 }
                 must_write = true;
-                (open.account, open.novelty)
+                (open.account, open.new_part)
             } else {
                 must_write = must_write || self.changes_terms(row, charge, &open);
                 let Some(account) = self.without_new_period(row, charge, open) else { continue };
-                (account, Novelty::None)
+                (account, NewAccountPart::None)
             };
             let has_event = !account.has_ended(clock)
                 && account.edit_newest(clock, |period| {
@@ -97,7 +97,7 @@ impl<'a> DecisionContext<'a> {
                         && period.note_denial(self.level)
                 });
             must_write |= has_event;
-            denied.push(DeniedAccount { policy: charge.policy, account, book, novelty, has_event });
+            denied.push(DeniedAccount { policy: charge.policy, account, book, new_part, has_event });
         }
         if !by_overflows.is_empty() {
             let positions = denied.iter().enumerate().map(|(at, it)| (it.account.id, at)).collect();
@@ -175,9 +175,10 @@ impl<'a> DecisionContext<'a> {
         let mut adopted = BTreeSet::new();
         let mut taken = BTreeMap::<PolicyId, u64>::new();
         for accounts in asked.chunk_by(|one, other| one.charge.counters == other.charge.counters) {
-            let is_due = |open: &OpenAccount<'_>| open.has_new_keys || matches!(open.novelty, Novelty::Adoption { .. });
+            let is_due =
+                |open: &OpenAccount<'_>| open.has_new_keys || matches!(open.new_part, NewAccountPart::Adoption { .. });
             let Some(first) = accounts.iter().find(|it| is_due(&it.open)) else { continue };
-            let new = accounts.iter().map(|it| &it.open).filter(|open| open.novelty.is_new_account());
+            let new = accounts.iter().map(|it| &it.open).filter(|open| open.new_part.is_new_account());
             let growth = new.map(|open| open.account.clone().store(open.book).weight().saturating_sub(open.weight));
             let growth = growth.sum::<u64>();
             let taken = taken.entry(first.charge.policy).or_default();

@@ -1,7 +1,7 @@
 //! Finds the period and the plan of a report or an adjustment that has a time.
 
 use super::DecisionContext;
-use super::novelty::Novelty;
+use super::new_part::NewAccountPart;
 use super::opening::{OpenAccount, has_older_keys};
 use crate::base::date::SpentAt;
 use crate::log::command::Charge;
@@ -62,8 +62,8 @@ impl DecisionContext<'_> {
         let bounds =
             (bounds.end >= room.end).then_some(Bounds { start: bounds.start.max(room.start), end: room.end })?;
         let id = open.account.add_previous(bounds, time.seconds(), terms, book, clock)?;
-        if !open.novelty.is_new_account() && open.novelty != Novelty::End {
-            open.novelty = Novelty::Period;
+        if !open.new_part.is_new_account() && open.new_part != NewAccountPart::End {
+            open.new_part = NewAccountPart::Period;
         }
         Some(id)
     }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use super::DecisionContext;
 use crate::log::spending::{AccountKeys, ClientValues};
 use crate::policy::PolicyId;
-use crate::tables::accounts::{Account, Book};
+use crate::tables::accounts::{Account, AccountBook};
 use crate::tables::identity::CounterIdentity;
 use crate::tables::policy_table::PolicyRow;
 
@@ -23,7 +23,7 @@ pub(super) struct LatestKeys {
 
 impl DecisionContext<'_> {
     /// Gives an account the keys of its client's latest other account, if those are newer. Returns whether they are.
-    pub fn inherit_keys(&self, policy: PolicyId, account: &mut Account, book: &Book) -> bool {
+    pub fn inherit_keys(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) -> bool {
         // The accounts of present limits get their keys together, so they can differ only after an edit of the policy.
         let may_be_stale =
             |row: &&PolicyRow| account.keys_revision() < row.revision && row.books.all().nth(1).is_some();
@@ -43,7 +43,7 @@ impl DecisionContext<'_> {
     }
 
     /// No share refuses a client that has an account, so longer keys would otherwise be a way to fill the memory.
-    pub(super) fn drop_keys_without_room(&self, policy: PolicyId, account: &mut Account, book: &Book) {
+    pub(super) fn drop_keys_without_room(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) {
         let growth = account.key_growth(book);
         if growth > 0 && !self.may_grow(policy, growth) {
             account.set_keys(None, self.account_clock());
@@ -52,7 +52,12 @@ impl DecisionContext<'_> {
 
     /// Those of the account that got keys last, among the client's accounts in other books. `None` if there is none.
     /// An account that is counted by further keys is not found, because there may be many.
-    pub(super) fn latest_keys(&self, policy: PolicyId, book: &Book, client: &ClientValues) -> Option<LatestKeys> {
+    pub(super) fn latest_keys(
+        &self,
+        policy: PolicyId,
+        book: &AccountBook,
+        client: &ClientValues,
+    ) -> Option<LatestKeys> {
         let row = self.table.row(policy).filter(|_| self.level.remembers_terms())?;
         let clock = self.account_clock();
         let value_of =

@@ -2,7 +2,7 @@
 
 use super::DecisionContext;
 use super::latest_keys::LatestKeys;
-use super::novelty::Novelty;
+use super::new_part::NewAccountPart;
 use super::terms::{AccountTerms, TermsSource};
 use crate::base::date::SpentAt;
 use crate::log::command::{Charge, CounterId};
@@ -12,7 +12,7 @@ use crate::policy::Limit;
 use crate::policy::calendar::{Bounds, Calendar};
 use crate::policy::quota_override::Overridden;
 use crate::tables::accounts::cover::PeriodPlan;
-use crate::tables::accounts::{Account, AccountClock, Book};
+use crate::tables::accounts::{Account, AccountBook, AccountClock};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::algorithm::calendar_window::{self, OpenWindow};
 use crate::tables::policy_table::PolicyRow;
@@ -47,8 +47,8 @@ struct NewAccount {
 /// An account whose newest period is the one that a request charges.
 pub(crate) struct OpenAccount<'a> {
     pub account: Account,
-    pub book: &'a Book,
-    pub novelty: Novelty,
+    pub book: &'a AccountBook,
+    pub new_part: NewAccountPart,
     /// The weight of the counter that is stored under its id; 0 if there is none.
     pub weight: u64,
     /// Whether it is new, and has other keys than the client's latest account. It is then stored even without a charge if there is room,
@@ -107,12 +107,12 @@ impl<'a> DecisionContext<'a> {
             let unresolved = other_calendar.filter(|_| !is_resolved);
             let adopted = stored.as_ref().filter(|_| account.newest().total() > 0);
             let end = adopted.map(|counter| calendar_window::end_seconds(calendar_window::end_of(counter)));
-            let novelty = end.map_or(Novelty::Account, |end| Novelty::Adoption { end });
+            let new_part = end.map_or(NewAccountPart::Account, |end| NewAccountPart::Adoption { end });
             let is_corrupt = stored.as_ref().is_some_and(Account::is_corrupt);
             return Some(OpenAccount {
                 account,
                 book,
-                novelty,
+                new_part,
                 weight,
                 has_new_keys,
                 unresolved,
@@ -142,15 +142,15 @@ impl<'a> DecisionContext<'a> {
             account.enter(present, exact.is_some(), calendar, book, clock);
             unresolved = other.filter(|_| lacks_bounds);
         }
-        let novelty = match account.newest() {
-            newest if newest.number() != number => Novelty::Period,
-            newest if newest.end() != end => Novelty::End,
-            _ => Novelty::None,
+        let new_part = match account.newest() {
+            newest if newest.number() != number => NewAccountPart::Period,
+            newest if newest.end() != end => NewAccountPart::End,
+            _ => NewAccountPart::None,
         };
         // Without an override, the sender may only have left out the key that chooses it.
         let keeps_plan = purpose == Purpose::Adjust
             && charge.terms().is_none()
-            && novelty != Novelty::Period
+            && new_part != NewAccountPart::Period
             && charge.resolved.overridden == Overridden::None;
         if !keeps_plan {
             account.set_plan_since(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), keys_changed_at, clock);
@@ -159,11 +159,11 @@ impl<'a> DecisionContext<'a> {
         let may_lack_keys =
             time.is_some() && account.keys_revision() < row.revision && self.level.remembers_former_plans();
         // Only a new period needs the history.
-        let is_corrupt = novelty == Novelty::Period && stored.as_ref().is_some_and(Account::is_corrupt);
+        let is_corrupt = new_part == NewAccountPart::Period && stored.as_ref().is_some_and(Account::is_corrupt);
         Some(OpenAccount {
             account,
             book,
-            novelty,
+            new_part,
             weight,
             has_new_keys: false,
             unresolved,
@@ -174,7 +174,7 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// For a report or an adjustment, it takes the keys that these lack from the [latest](super::latest_keys) account of its client.
-    fn new_account(&self, target: AccountTarget<'_, '_>, book: &Book, purpose: Purpose) -> NewAccount {
+    fn new_account(&self, target: AccountTarget<'_, '_>, book: &AccountBook, purpose: Purpose) -> NewAccount {
         let AccountTarget { row, charge, limit, id } = target;
         let nobody = ClientValues::default();
         let clock = self.account_clock();
@@ -218,7 +218,7 @@ impl<'a> DecisionContext<'a> {
     pub fn begin_account(
         &self,
         account: &mut Account,
-        book: &Book,
+        book: &AccountBook,
         limit: &Limit,
         calendar: &Calendar,
         present: Bounds,
@@ -234,7 +234,7 @@ impl<'a> DecisionContext<'a> {
     /// An account for a request that begins no period: it gets the request's keys, and its plan if the stored period is open.
     /// `None` if it does not exist.
     pub fn without_new_period(&self, row: &PolicyRow, charge: &Charge, open: OpenAccount<'_>) -> Option<Account> {
-        if open.novelty == Novelty::None {
+        if open.new_part == NewAccountPart::None {
             return Some(open.account);
         }
         let mut account = self.stored_account(row, charge, open.account.id)?;

@@ -11,7 +11,7 @@ use crate::policy::long_value;
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Limit, Policy};
 use crate::tables::accounts::cover::PeriodPlan;
-use crate::tables::accounts::{Account, AccountClock, Book};
+use crate::tables::accounts::{Account, AccountBook, AccountClock};
 use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyRow;
 
@@ -41,12 +41,12 @@ pub(crate) struct AccountTerms {
 impl TermsSource<'_> {
     /// Gives the newest period of an account the plan that its keys select now, unless it has ended. Returns the name of the
     /// override that sets it.
-    pub fn refresh(&self, account: &mut Account, book: &Book, clock: AccountClock<'_>) -> Option<String> {
+    pub fn refresh(&self, account: &mut Account, book: &AccountBook, clock: AccountClock<'_>) -> Option<String> {
         self.name_of(self.update(account, book, clock)?)
     }
 
     /// The same without the name, which takes longer than the rest.
-    pub fn update(&self, account: &mut Account, book: &Book, clock: AccountClock<'_>) -> Option<Overridden> {
+    pub fn update(&self, account: &mut Account, book: &AccountBook, clock: AccountClock<'_>) -> Option<Overridden> {
         if !self.level.remembers_terms() || book.is_retired() || account.has_ended(clock) {
             return None;
         }
@@ -64,7 +64,7 @@ impl TermsSource<'_> {
     }
 
     /// The stored plan stays if the account's keys select an exemption, or if it does not know all that overrides test.
-    pub fn resolve(&self, account: &Account, book: &Book) -> AccountTerms {
+    pub fn resolve(&self, account: &Account, book: &AccountBook) -> AccountTerms {
         let client = account.client_values();
         let none = AccountKeys::default();
         let newest = account.newest();
@@ -88,7 +88,7 @@ impl TermsSource<'_> {
     }
 
     /// What a request of this client with these keys would be matched with. `None` for an exemption.
-    pub fn select(&self, book: &Book, client: &ClientValues, keys: &AccountKeys) -> Option<Selection> {
+    pub fn select(&self, book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> Option<Selection> {
         let overridden = self.override_for(book, client, keys);
         let plan = self.overrides.plan(self.row, overridden)?;
         let limit = plan.stated().iter().find(|limit| *limit.name == *book.name)?.clone();
@@ -98,7 +98,7 @@ impl TermsSource<'_> {
     /// The limit that such a request would have had at an earlier time, in seconds. `None` if it counted something else then.
     pub fn limit_at(
         &self,
-        book: &Book,
+        book: &AccountBook,
         client: &ClientValues,
         keys: &AccountKeys,
         time: u64,
@@ -121,13 +121,13 @@ impl TermsSource<'_> {
     }
 
     /// Whether the client of an account would get another override without the keys that it remembers.
-    pub fn needs_keys(&self, account: &Account, book: &Book) -> bool {
+    pub fn needs_keys(&self, account: &Account, book: &AccountBook) -> bool {
         let client = account.client_values();
         let override_for = |keys: &AccountKeys| self.override_for(book, &client, keys);
         account.keys().is_some_and(|keys| override_for(keys) != override_for(&AccountKeys::default()))
     }
 
-    fn override_for(&self, book: &Book, client: &ClientValues, keys: &AccountKeys) -> Overridden {
+    fn override_for(&self, book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> Overridden {
         if !self.has_overrides() {
             return Overridden::None;
         }
@@ -142,7 +142,7 @@ impl TermsSource<'_> {
     }
 }
 
-fn entries_of(book: &Book, client: &ClientValues, keys: &AccountKeys) -> SmallVec<[KeyValue; 4]> {
+fn entries_of(book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> SmallVec<[KeyValue; 4]> {
     // The keys come first, because they have the whole address where the client has its network.
     let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.matched()));
     entries.map(|(key, value)| (key.into(), value.into())).collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
-use super::novelty::Novelty;
+use super::new_part::NewAccountPart;
 use crate::base::key_positions::KeyPositions;
 use crate::base::step_count;
 use crate::log::command::CounterId;
@@ -75,7 +75,7 @@ pub(crate) enum FollowUp {
     /// This period may have reached a threshold, or its first overage under a soft plan.
     Announce(PeriodId),
     /// The newest period has begun or got another end, which statements must know.
-    NotePeriod(Novelty),
+    NotePeriod(NewAccountPart),
     /// The account may have got another plan than its keys select.
     Refresh,
     /// This balance has paid, and several periods may share its debt.

@@ -10,7 +10,7 @@ use crate::log::overrides::OverrideChange;
 use crate::policy::quota_override::LimitValues;
 use crate::policy::{Limit, PolicyId};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Book, EndRange};
+use crate::tables::accounts::{AccountBook, EndRange};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
 use crate::tables::statements::{CalendarEnds, Losses, Statements, SurveyJob, SurveyTask};
 
@@ -87,7 +87,7 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
         has_edit = true;
         for surveyed in SurveyedBook::all_of(policy, row).filter(|surveyed| surveyed.book.opens_accounts()) {
             let book = surveyed.book;
-            let was_open = find_book(before, policy, book).is_some_and(Book::opens_accounts);
+            let was_open = find_book(before, policy, book).is_some_and(AccountBook::opens_accounts);
             if !was_open && has_counters(state, policy, &book.name) {
                 Arc::make_mut(&mut statements).find_unnamed(policy, book, clock.today.seconds());
             }
@@ -104,7 +104,7 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
 
 /// Follows a change of the books that a policy had in this `row`.
 fn follow_books(state: &ReplicatedState, statements: &mut Statements, policy: PolicyId, row: &PolicyRow) {
-    let stays = |book: &Book| find_book(&state.table, policy, book).is_some();
+    let stays = |book: &AccountBook| find_book(&state.table, policy, book).is_some();
     let clock = state.account_clock();
     for surveyed in SurveyedBook::all_of(policy, row) {
         let book = surveyed.book;
@@ -123,7 +123,7 @@ fn follow_books(state: &ReplicatedState, statements: &mut Statements, policy: Po
 }
 
 /// The same book in another table.
-fn find_book<'a>(table: &'a PolicyTable, policy: PolicyId, book: &Book) -> Option<&'a Book> {
+fn find_book<'a>(table: &'a PolicyTable, policy: PolicyId, book: &AccountBook) -> Option<&'a AccountBook> {
     table.row(policy)?.books.all().find(|other| other.number == book.number)
 }
 

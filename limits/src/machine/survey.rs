@@ -1,4 +1,4 @@
-//! Does the jobs of the [survey](crate::tables::statements::Survey), and records what it cannot know as lost.
+//! Does the jobs of the [survey](crate::tables::statements::CounterSurvey), and records what it cannot know as lost.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::log::command::Charge;
 use crate::policy::calendar::Calendar;
 use crate::policy::{Algorithm, PolicyId};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{Account, AccountClock, Book, EndRange};
+use crate::tables::accounts::{Account, AccountBook, AccountClock, EndRange};
 use crate::tables::algorithm::calendar_window;
 use crate::tables::counters::{Counter, Label};
 use crate::tables::policy_table::PolicyRow;
@@ -122,7 +122,7 @@ pub(super) fn has_counters(state: &ReplicatedState, policy: PolicyId, limit: &st
 pub(super) struct SurveyedBook<'a> {
     pub policy: PolicyId,
     pub row: &'a PolicyRow,
-    pub book: &'a Book,
+    pub book: &'a AccountBook,
     calendar: &'a Calendar,
 }
 

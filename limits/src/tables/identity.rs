@@ -9,7 +9,7 @@ use siphasher::sip128::{Hasher128 as _, SipHasher13};
 use crate::log::command::CounterId;
 use crate::policy::calendar::Calendar;
 use crate::policy::{Algorithm, Limit, Policy, PolicyName};
-use crate::tables::accounts::Book;
+use crate::tables::accounts::AccountBook;
 use crate::tables::text_hash::absorb;
 
 /// Marks what follows the name of a limit in place of an algorithm.
@@ -26,7 +26,7 @@ impl CounterIdentity {
         Self::new(named(secret, &policy.name, &limit.name), counting, &policy.count_by)
     }
 
-    pub fn of_book(secret: &[u8; 16], policy: &PolicyName, book: &Book) -> Self {
+    pub fn of_book(secret: &[u8; 16], policy: &PolicyName, book: &AccountBook) -> Self {
         let counting = (book.unit.as_deref(), book.algorithm(), book.calendar.as_ref());
         Self::new(named(secret, policy, &book.name), counting, &book.keys)
     }

@@ -19,7 +19,7 @@ use crate::log::command::{Charge, PolicyChange};
 use crate::log::outcome::{PolicyConflict, PolicyOutcome};
 use crate::policy::plan::Plan;
 use crate::policy::{Algorithm, Enforcement, Limit, Owner, Policy, PolicyId, PolicyKey, PolicyName};
-use crate::tables::accounts::Books;
+use crate::tables::accounts::AccountBooks;
 use crate::tables::algorithm;
 use crate::tables::counters::{Counter, Label};
 use crate::tables::edits::{Edits, Inherited};
@@ -46,7 +46,7 @@ pub(crate) struct PolicyRow {
     /// Hits that were charged at this revision or later can be given back; see [`views::stays_traceable`].
     pub traceable_since: u64,
     pub edits: Edits,
-    pub books: Books,
+    pub books: AccountBooks,
     /// The label and the position of each limit that has counters.
     pub labels: Vec<(Label, usize)>,
     /// A bucket whose use is above this may be in debt.
@@ -91,7 +91,7 @@ impl PolicyRow {
             key: PolicyKey::of(&policy.name.namespace, &policy.name.name),
             calendars: policy.limits.iter().filter(|limit| limit.calendar.is_some()).count(),
             edits: Edits::default(),
-            books: Books::default(),
+            books: AccountBooks::default(),
             labels: labels(&policy.limits),
             policy,
             plans,

@@ -20,14 +20,14 @@ pub(crate) use self::deletions::{Deletion, Deletions, KeyDigest, WantedKey};
 use self::losses::PolicyLosses;
 pub(crate) use self::losses::{EndRanges, LimitLosses, Losses};
 use self::period_ends::PeriodEnds;
-pub(crate) use self::survey::{Survey, SurveyJob, SurveyKey, SurveyTask, SurveyVisit};
+pub(crate) use self::survey::{CounterSurvey, SurveyJob, SurveyKey, SurveyTask, SurveyVisit};
 pub(crate) use self::unsettled::{ReservedPeriod, UnsettledPeriods};
 use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::policy::{PolicyId, PolicyName};
-use crate::tables::accounts::{Account, AccountClock, Book, Books, DatePeaks, EndRange};
+use crate::tables::accounts::{Account, AccountBook, AccountBooks, AccountClock, DateRewinds, EndRange};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
 
 /// How many deleted policies without accounts keep their losses, in case they come back.
@@ -50,7 +50,7 @@ pub(crate) struct Statements {
     pub accounts_removed: BTreeMap<PolicyId, u64>,
     /// The policies in which an override has given a limit another calendar. Its periods outlast the override.
     pub varied_calendars: BTreeSet<PolicyId>,
-    pub survey: Survey,
+    pub survey: CounterSurvey,
     /// Snapshots have it from version 6, behind the rest.
     #[serde(skip)]
     pub deletions: Deletions,
@@ -66,38 +66,44 @@ struct DateJump {
 
 impl Statements {
     /// Notes the periods of an account in a calendar book. Returns whether no other account has the end of its newest.
-    pub fn note_periods(&mut self, policy: PolicyId, account: &Account, book: &Book, clock: AccountClock<'_>) -> bool {
+    pub fn note_periods(
+        &mut self,
+        policy: PolicyId,
+        account: &Account,
+        book: &AccountBook,
+        clock: AccountClock<'_>,
+    ) -> bool {
         let ends = self.ends_of(policy, book);
         ends.follow_closing(book, clock);
         ends.note(account.newest(), &account.ended(book, clock))
     }
 
     /// Has the survey find the running counters of a book that begins to open accounts.
-    pub fn find_unnamed(&mut self, policy: PolicyId, book: &Book, today: u64) {
+    pub fn find_unnamed(&mut self, policy: PolicyId, book: &AccountBook, today: u64) {
         self.ends_of(policy, book).unnamed.clear();
         self.survey.start(SurveyKey { policy, book: book.number, job: SurveyJob::FindUnnamed }, today);
     }
 
-    fn awaits_survey(&self, policy: PolicyId, book: &Book, counter: CounterId) -> bool {
+    fn awaits_survey(&self, policy: PolicyId, book: &AccountBook, counter: CounterId) -> bool {
         self.survey.awaits(SurveyKey { policy, book: book.number, job: SurveyJob::FindUnnamed }, counter)
     }
 
     /// Notes a running counter without an account, unless the survey will find it.
-    pub fn add_unnamed(&mut self, policy: PolicyId, book: &Book, counter: CounterId, end: u64) {
+    pub fn add_unnamed(&mut self, policy: PolicyId, book: &AccountBook, counter: CounterId, end: u64) {
         if !self.awaits_survey(policy, book, counter) {
             self.ends_of(policy, book).add_unnamed(counter, end);
         }
     }
 
     /// Notes that such a counter has become an account. `end` is the one that it had before.
-    pub fn note_adoption(&mut self, policy: PolicyId, book: &Book, counter: CounterId, end: u64) {
+    pub fn note_adoption(&mut self, policy: PolicyId, book: &AccountBook, counter: CounterId, end: u64) {
         if !self.awaits_survey(policy, book, counter) {
             self.ends_of(policy, book).adopt(counter, end);
         }
     }
 
     /// Notes that a period with reservations has got this end in place of an estimated one.
-    pub fn note_correction(&mut self, policy: PolicyId, book: &Book, end: u64, now: ClusterTime) {
+    pub fn note_correction(&mut self, policy: PolicyId, book: &AccountBook, end: u64, now: ClusterTime) {
         self.ends_of(policy, book).note_correction(end, now);
     }
 
@@ -106,7 +112,7 @@ impl Statements {
         &self,
         unsettled: &UnsettledPeriods,
         policy: PolicyId,
-        book: &Book,
+        book: &AccountBook,
         span: EndRange,
     ) -> Option<u64> {
         let period = book.calendar.as_ref()?.period;
@@ -123,11 +129,11 @@ impl Statements {
     }
 
     /// Whether the periods of a book's accounts are still unknown, after the feature level was raised.
-    pub fn lacks_earlier_periods(&self, policy: PolicyId, book: &Book) -> bool {
+    pub fn lacks_earlier_periods(&self, policy: PolicyId, book: &AccountBook) -> bool {
         self.survey.task(SurveyKey { policy, book: book.number, job: SurveyJob::NoteEarlier }).is_some()
     }
 
-    fn ends_of(&mut self, policy: PolicyId, book: &Book) -> &mut PeriodEnds {
+    fn ends_of(&mut self, policy: PolicyId, book: &AccountBook) -> &mut PeriodEnds {
         Arc::make_mut(self.ends.entry((policy, book.number)).or_default())
     }
 
@@ -158,7 +164,7 @@ impl Statements {
         policy: PolicyId,
         row: &PolicyRow,
         clock: AccountClock<'_>,
-        stays: impl Fn(&Book) -> bool,
+        stays: impl Fn(&AccountBook) -> bool,
     ) {
         for book in row.books.all() {
             let Some(mut ends) = self.ends.remove(&(policy, book.number)).map(Arc::unwrap_or_clone) else { continue };
@@ -174,7 +180,7 @@ impl Statements {
     }
 
     /// The latest end with which an account of this book may have been deleted as idle; 0 if there is none.
-    pub fn idle_through(&self, book: &Book, books: &Books, clock: AccountClock<'_>) -> u64 {
+    pub fn idle_through(&self, book: &AccountBook, books: &AccountBooks, clock: AccountClock<'_>) -> u64 {
         let Some(longest) = books.longest_period(clock.now) else { return 0 };
         let before = |date: u64| date.saturating_sub(longest * u64::from(book.keep_periods));
         // Accounts remember a date that was taken back.
@@ -227,8 +233,8 @@ impl Statements {
         self.ends.values_mut().for_each(|of_book| Arc::make_mut(of_book).follow_rewind(ends));
     }
 
-    /// Must follow every change of [`DatePeaks::moving_leaps`].
-    pub fn note_date_jump(&mut self, peaks: &DatePeaks, now: ClusterTime) {
+    /// Must follow every change of [`DateRewinds::moving_leaps`].
+    pub fn note_date_jump(&mut self, peaks: &DateRewinds, now: ClusterTime) {
         let dates = peaks.moving_leaps().into_iter().map(|leap| leap.to);
         let earliest = dates.chain(self.date_jump.map(|jump| jump.earliest)).min();
         self.date_jump = earliest.map(|earliest| DateJump { at: now, earliest });

@@ -14,11 +14,11 @@ use quorate_node_replica::node::Node;
 use quorate_node_replica::span::{Span, in_span};
 
 use crate::address_list::{LOG_INTERVAL, ListWarning, is_list};
-use crate::metrics::{DoorMetrics, Metrics, MissingKeys, Uncounted};
+use crate::metrics::{ApiMetrics, Metrics, MissingKeys, Uncounted};
 
 pub(super) struct Caller {
     node: Arc<Node<Tokio>>,
-    metrics: DoorMetrics,
+    metrics: ApiMetrics,
     pub list_warning: ListWarning,
     pub missing_keys: Arc<MissingKeys>,
     unused_costs_logged: Mutex<Option<quorate_node_platform::Instant<Tokio>>>,

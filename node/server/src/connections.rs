@@ -446,9 +446,9 @@ impl ObservedService {
         let Some(mut response_memory) = self.responses.reserve_head(is_urgent) else { return Ok(too_many_unread()) };
         let held = HeldBytes::none_of(&self.bodies, &self.free_body_bytes);
         let mut request = request.map(|body| RequestBody::new(body, self.bounds.body, Arc::clone(&held)));
-        let mut response = if let Some((doors, sender)) = self.shortcut.for_check(&request, &self.origin) {
+        let mut response = if let Some((http_state, sender)) = self.shortcut.for_check(&request, &self.origin) {
             let stream = (request.version() != Version::HTTP_2).then_some(&self.stream);
-            Box::pin(answer_check(doors, sender, stream, request)).await
+            Box::pin(answer_check(http_state, sender, stream, request)).await
         } else if let Some(rate_limits) = self.rate_limits.as_ref().filter(|_| RateLimits::is_for(&request)) {
             rate_limits.answer(request, &self.origin).await?
         } else {

@@ -16,7 +16,7 @@ use quorate_node_network::gossip::ContactList;
 use quorate_node_replica::built_in_policies::DefaultLimit;
 use quorate_node_server::connections::Bounds;
 use quorate_node_server::ext_proc::ProcessorSettings;
-use quorate_node_server::http::DoorSettings;
+use quorate_node_server::http::HttpSettings;
 use quorate_node_storage::DISK_RESERVE_DEFAULT;
 
 pub use args::ServeArgs;
@@ -45,7 +45,7 @@ pub struct Settings {
     pub policies: Option<PathBuf>,
     pub policies_watch: bool,
     pub default_limit: Option<DefaultLimit>,
-    pub doors: DoorSettings,
+    pub http_state: HttpSettings,
     pub processor: ProcessorSettings,
     pub connections_max: usize,
     pub client_threads: ThreadCount,
@@ -187,7 +187,7 @@ impl Settings {
             policies: reader::given(args.policies.as_deref()).map(PathBuf::from),
             policies_watch: reader.switch("POLICIES_WATCH", args.policies_watch.as_deref(), false),
             default_limit: reader.default_limit(args.default_limit.as_deref()),
-            doors: DoorSettings {
+            http_state: HttpSettings {
                 rate_reset: reader.switch("RATE_RESET", args.rate_reset.as_deref(), true),
                 authorize: reader.authorize(args.authorize_descriptors.as_deref()),
                 ui: reader.switch("UI", args.ui.as_deref(), !machine.is_pod),

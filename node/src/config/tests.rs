@@ -51,7 +51,7 @@ fn unset_settings_have_their_defaults() {
         policies: None,
         policies_watch: false,
         default_limit: Some(DefaultLimit { limit: 10, window: Duration::from_mins(1) }),
-        doors: DoorSettings::default(),
+        http_state: HttpSettings::default(),
         connections_max: 20_000,
         client_threads: ThreadCount::Derived(Cpus::Cores(2)),
         counters_max: 4_000_000,
@@ -340,8 +340,8 @@ fn remaining_settings_are_parsed() {
         args.policies = text("policies");
     })
     .unwrap();
-    assert!(!settings.doors.rate_reset && !settings.doors.ui && settings.stop_with_stdin);
-    assert_eq!(settings.doors.authorize.to_string(), "path=uri");
+    assert!(!settings.http_state.rate_reset && !settings.http_state.ui && settings.stop_with_stdin);
+    assert_eq!(settings.http_state.authorize.to_string(), "path=uri");
     let log = LogSettings { filter: "warn,quorate_node=debug".to_owned(), format: LogFormat::Json };
     assert_eq!(settings.log, log);
     assert_eq!(settings.dns_server, "127.0.0.1:5353".parse().ok());

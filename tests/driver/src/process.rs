@@ -18,7 +18,7 @@ use quorate_node_replica::built_in_policies::{DefaultLimit, bucket_policy};
 use quorate_node_replica::consensus::Tuning;
 use quorate_node_replica::node::{Node, NodeOptions, on_tokio, testing};
 use quorate_node_server::access::Access;
-use quorate_node_server::http::{DoorSettings, Doors, LoadedKeys};
+use quorate_node_server::http::{HttpSettings, HttpState, LoadedKeys};
 use quorate_node_server::metrics::Metrics;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
@@ -81,9 +81,9 @@ impl Process {
             let (transport, datagrams, contacts) = (Arc::new(NoNetwork), Arc::new(NoNetwork), Arc::new(NoNetwork));
             let node = on_tokio::start(options, disk.open(), transport, datagrams, contacts).await.unwrap();
             let metrics = Arc::new(Metrics::new().unwrap());
-            let doors = Doors::new(Arc::clone(&node), metrics, DoorSettings::default(), LoadedKeys::default());
+            let http_state = HttpState::new(Arc::clone(&node), metrics, HttpSettings::default(), LoadedKeys::default());
             let access = Access::default();
-            (node, doors.data_routes(&access), doors.admin_routes(&access))
+            (node, http_state.data_routes(&access), http_state.admin_routes(&access))
         });
         Self { node, data, admin, runtime: Some(runtime) }
     }

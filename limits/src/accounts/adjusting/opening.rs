@@ -60,12 +60,12 @@ pub(super) fn open_accounts<'a>(
                 Placement::Final => return Err(AccountOutcome::Refused(AdjustRefusal::FinalPeriod)),
             };
             accounts.missing_calendars.extend(open.unresolved.map(|calendar| (id, calendar)));
-            let draft = draft_of(open.account).with_novelty(open.novelty);
+            let draft = draft_of(open.account).with_new_part(open.new_part);
             let position = accounts.writes.len();
             accounts.target = period.map(|period| Target { draft, period, stored_weight, position });
-        } else if open.novelty.is_new_account() {
+        } else if open.new_part.is_new_account() {
             accounts.missing_calendars.extend(open.unresolved.map(|calendar| (id, calendar)));
-            accounts.add_other(draft_of(open.account).with_novelty(open.novelty), stored_weight);
+            accounts.add_other(draft_of(open.account).with_new_part(open.new_part), stored_weight);
         } else if charge.terms().is_some()
             && let Some(account) = context.without_new_period(row, charge, open)
         {

@@ -20,7 +20,9 @@ use crate::members::Members;
 use crate::policy::PolicyId;
 use crate::policy::staging::Staging;
 use crate::state::{Origin, ReplicatedState};
-use crate::tables::accounts::{AccountRegister, BookAdditions, Books, Events, SinceRaise, StoredEvents, TermsPass};
+use crate::tables::accounts::{
+    AccountBooks, AccountRegister, BookAdditions, Events, SinceRaise, StoredEvents, TermsPass,
+};
 use crate::tables::binding_table::{BindingTable, StoredBindings};
 use crate::tables::counters::Counters;
 use crate::tables::edits::Edits;
@@ -97,7 +99,7 @@ impl InvoiceAdditions {
 
 #[derive(Default, Serialize, Deserialize)]
 struct AccountAdditions {
-    books: BTreeMap<PolicyId, Books>,
+    books: BTreeMap<PolicyId, AccountBooks>,
     register: AccountRegister,
     spendings: StoredSpendings,
     events: StoredEvents,

@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub(crate) use self::grace::PastTerms;
 use self::stored::{Head, StoredAccount};
 use super::open_charges::PeriodCharges;
-use super::{AccountClock, Book, Books, PeriodId, Tally, placing, saturated};
+use super::{AccountBook, AccountBooks, AccountClock, PeriodId, Tally, placing, saturated};
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
 use crate::log::accounts::AccountPeriod;
@@ -41,7 +41,7 @@ impl Account {
     /// An account with an unused `Balance`. For a calendar limit, [`Self::begin_first`] must follow.
     pub fn new(
         id: CounterId,
-        book: &Book,
+        book: &AccountBook,
         serial: u64,
         client: &ClientValues,
         limit: u64,
@@ -59,7 +59,7 @@ impl Account {
         bounds: Bounds,
         calendar: &Calendar,
         counter: Option<&CounterValue>,
-        book: &Book,
+        book: &AccountBook,
         clock: AccountClock<'_>,
     ) {
         let later = placing::reached_after(bounds, calendar, clock.reached());
@@ -95,9 +95,9 @@ impl Account {
     pub fn read<'a>(
         id: CounterId,
         value: &CounterValue,
-        books: &'a Books,
+        books: &'a AccountBooks,
         clock: AccountClock<'_>,
-    ) -> Option<(Self, &'a Book)> {
+    ) -> Option<(Self, &'a AccountBook)> {
         let mut account = Self::decode(id, value)?;
         let book = books.get(account.head().book, clock.now)?;
         if clock.has_terms() {
@@ -114,7 +114,7 @@ impl Account {
     /// Whether the sweep knows from the words alone that it must keep an account. It visits hundreds with each log entry.
     pub fn surely_stays(
         CounterWords([first, _, end_word]): CounterWords,
-        books: &Books,
+        books: &AccountBooks,
         clock: AccountClock<'_>,
     ) -> bool {
         if end_word == 0 {
@@ -136,7 +136,7 @@ impl Account {
     }
 
     /// Debug builds check its invariants.
-    pub fn store(mut self, book: &Book) -> CounterValue {
+    pub fn store(mut self, book: &AccountBook) -> CounterValue {
         if self.unmoved.is_some() {
             self.unmove();
         }
@@ -152,7 +152,7 @@ impl Account {
         self.head().book
     }
 
-    pub fn is_in(&self, book: &Book) -> bool {
+    pub fn is_in(&self, book: &AccountBook) -> bool {
         self.head().book == book.number
     }
 
@@ -207,11 +207,11 @@ impl Account {
     }
 
     /// Whether an ended period is not final yet.
-    pub fn can_change(&self, tally: &Tally, book: &Book, clock: AccountClock<'_>) -> bool {
+    pub fn can_change(&self, tally: &Tally, book: &AccountBook, clock: AccountClock<'_>) -> bool {
         self.can_be_settled(tally, clock) || self.is_in_grace(tally, book, clock)
     }
 
-    fn is_final(&self, tally: &Tally, book: &Book, clock: AccountClock<'_>) -> bool {
+    fn is_final(&self, tally: &Tally, book: &AccountBook, clock: AccountClock<'_>) -> bool {
         let has_ended = tally.number() != self.newest().number() || self.has_ended(clock);
         has_ended && !self.can_change(tally, book, clock)
     }
@@ -222,7 +222,12 @@ impl Account {
 
     /// Whether it can be removed without a trace: it has no use, reservation or adjustment, and nobody has seen a final period of it.
     /// `was_reserved` says whether a period has had a reservation until this moment.
-    pub fn is_unused(&self, book: &Book, clock: AccountClock<'_>, was_reserved: impl Fn(PeriodId) -> bool) -> bool {
+    pub fn is_unused(
+        &self,
+        book: &AccountBook,
+        clock: AccountClock<'_>,
+        was_reserved: impl Fn(PeriodId) -> bool,
+    ) -> bool {
         let is_empty = |tally: &Tally| tally.total() == 0 && tally.drawn() == 0;
         let was_final = |tally: &Tally| self.is_final(tally, book, clock) && !was_reserved(self.id_of(tally));
         self.stored.is_provisional()
@@ -243,7 +248,7 @@ impl Account {
     }
 
     /// Whether its newest period has been over for `keepPeriods` of the policy's longest periods, by date and by cluster time.
-    fn is_idle(&self, book: &Book, books: &Books, clock: AccountClock<'_>) -> bool {
+    fn is_idle(&self, book: &AccountBook, books: &AccountBooks, clock: AccountClock<'_>) -> bool {
         let is_over = |seconds: u64| {
             clock.latest_since(self.head().set_backs) >= self.newest().end() + seconds
                 && clock.now >= self.head().ends_at.after(Date::from_seconds(seconds).0)
@@ -276,7 +281,7 @@ impl Account {
         present: Bounds,
         is_exact: bool,
         calendar: &Calendar,
-        book: &Book,
+        book: &AccountBook,
         clock: AccountClock<'_>,
     ) {
         let Bounds { start, end } = self.newest().bounds();
@@ -296,7 +301,7 @@ impl Account {
         present: Bounds,
         is_exact: bool,
         calendar: &Calendar,
-        book: &Book,
+        book: &AccountBook,
         clock: AccountClock<'_>,
     ) {
         if self.stored.is_provisional() && self.stored_periods().any(|tally| self.is_final(&tally, book, clock)) {
@@ -333,7 +338,7 @@ impl Account {
     }
 
     /// The ended periods that it keeps, the oldest first.
-    pub fn ended(&self, book: &Book, clock: AccountClock<'_>) -> Vec<Tally> {
+    pub fn ended(&self, book: &AccountBook, clock: AccountClock<'_>) -> Vec<Tally> {
         let mut ended = self.stored.older();
         if self.has_ended(clock) {
             ended.push(self.newest().clone());
@@ -345,13 +350,13 @@ impl Account {
     }
 
     /// Whether `keepPeriods` later periods have ended.
-    pub fn is_too_old(&self, tally: &Tally, book: &Book, clock: AccountClock<'_>) -> bool {
+    pub fn is_too_old(&self, tally: &Tally, book: &AccountBook, clock: AccountClock<'_>) -> bool {
         let later = self.newest().number().wrapping_sub(tally.number());
         later.saturating_sub((!self.has_ended(clock)).into()) >= book.keep_periods.into()
     }
 
     /// The period that ends at this [minute](crate::LimitState::end_minute), unless it is final.
-    pub fn changeable_period(&self, end_minute: u32, book: &Book, clock: AccountClock<'_>) -> Option<PeriodId> {
+    pub fn changeable_period(&self, end_minute: u32, book: &AccountBook, clock: AccountClock<'_>) -> Option<PeriodId> {
         let is_it = |tally: &Tally| tally.end().div_ceil(60) == u64::from(end_minute);
         if is_it(self.newest()) && !self.has_ended(clock) {
             return Some(self.id_of(self.newest()));
@@ -368,7 +373,7 @@ impl Account {
     }
 
     /// Its client's keys and values.
-    pub fn client(&self, book: &Book) -> Arc<[(String, String)]> {
+    pub fn client(&self, book: &AccountBook) -> Arc<[(String, String)]> {
         book.keys.iter().cloned().zip(self.client_values().iter().map(ToOwned::to_owned)).collect()
     }
 
@@ -377,7 +382,7 @@ impl Account {
         &self,
         tally: &Tally,
         client: Arc<[(String, String)]>,
-        book: &Book,
+        book: &AccountBook,
         clock: AccountClock<'_>,
     ) -> AccountPeriod {
         let open = self.open_charges(tally, clock);
@@ -405,7 +410,7 @@ impl Account {
 }
 
 /// The bounds of a new period in a book that was retired and has returned. Its closing would end the period at once.
-fn after_closings(mut bounds: Bounds, book: &Book, clock: AccountClock<'_>) -> Bounds {
+fn after_closings(mut bounds: Bounds, book: &AccountBook, clock: AccountClock<'_>) -> Bounds {
     while let Some(closing) = book.closing(bounds.start, bounds.end, clock.today.seconds().max(clock.reached())) {
         bounds.start = closing;
     }

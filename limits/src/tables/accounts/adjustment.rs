@@ -7,7 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Book, PeriodId};
+use super::{AccountBook, PeriodId};
 use crate::base::codec;
 use crate::base::time::ClusterTime;
 use crate::log::accounts::{Adjustment, Trace};
@@ -34,7 +34,7 @@ pub(crate) struct StoredAdjustment {
 
 impl StoredAdjustment {
     /// `open` is the newest period of its account.
-    pub fn store(&self, book: &Book, open: PeriodId, now: ClusterTime) -> CounterValue {
+    pub fn store(&self, book: &AccountBook, open: PeriodId, now: ClusterTime) -> CounterValue {
         let mut bytes = codec::encode(self);
         let traced = self.shown.trace.as_ref().zip(self.period);
         if let Some(traced) = &traced {

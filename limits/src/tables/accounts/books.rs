@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::closing::{EndedPeriods, Rewind};
-use super::graces::Graces;
+use super::graces::GraceHistory;
 use super::{AccountClock, EndRange};
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
@@ -65,7 +65,7 @@ pub(crate) struct Closing {
 
 /// What a book has from [`INVOICES`](crate::base::level::INVOICES) on.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct BookAdditions(Retirements, Graces, Option<Payer>);
+pub(crate) struct BookAdditions(Retirements, GraceHistory, Option<Payer>);
 
 /// The balance that pays for what exceeds the periods of a book, or did so last.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -86,7 +86,7 @@ struct Retirements {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Book {
+pub(crate) struct AccountBook {
     /// Never reused.
     pub number: u64,
     pub name: Arc<str>,
@@ -108,12 +108,12 @@ pub(crate) struct Book {
     #[serde(skip)]
     retirements: Retirements,
     #[serde(skip)]
-    graces: Graces,
+    graces: GraceHistory,
     #[serde(skip)]
     payer: Option<Payer>,
 }
 
-impl Book {
+impl AccountBook {
     pub fn algorithm(&self) -> Algorithm {
         if self.calendar.is_some() { Algorithm::CalendarWindow } else { Algorithm::Balance }
     }
@@ -249,29 +249,29 @@ impl Book {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Books(Vec<Book>);
+pub(crate) struct AccountBooks(Vec<AccountBook>);
 
-impl Books {
+impl AccountBooks {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Those whose time is not over: first the current ones, in the order of their limits.
-    pub fn kept(&self, now: ClusterTime) -> impl Iterator<Item = &Book> {
+    pub fn kept(&self, now: ClusterTime) -> impl Iterator<Item = &AccountBook> {
         self.0.iter().filter(move |book| book.is_kept(now))
     }
 
     /// Also those whose time is over. They stay until the policy is next written.
-    pub fn all(&self) -> impl Iterator<Item = &Book> {
+    pub fn all(&self) -> impl Iterator<Item = &AccountBook> {
         self.0.iter()
     }
 
-    pub fn get(&self, number: u64, now: ClusterTime) -> Option<&Book> {
+    pub fn get(&self, number: u64, now: ClusterTime) -> Option<&AccountBook> {
         self.kept(now).find(|book| book.number == number)
     }
 
     /// The book of one of the policy's present limits.
-    pub fn of_limit(&self, name: &str, now: ClusterTime) -> Option<&Book> {
+    pub fn of_limit(&self, name: &str, now: ClusterTime) -> Option<&AccountBook> {
         self.kept(now).find(|book| book.is_current && *book.name == *name)
     }
 
@@ -281,7 +281,7 @@ impl Books {
     }
 
     /// The length in seconds of the longest period of any book. `None` if there is a `Balance`, whose period never ends,
-    /// unless it has [faded](Book::has_faded).
+    /// unless it has [faded](AccountBook::has_faded).
     pub fn longest_period(&self, now: ClusterTime) -> Option<u64> {
         let mut books = self.kept(now).filter(|book| !book.has_faded(now));
         books.try_fold(0, |longest, book| Some(book.calendar.as_ref()?.period.longest_seconds().max(longest)))
@@ -304,10 +304,10 @@ impl Books {
             let grace = options.grace_seconds;
             let graces = match &known {
                 // No statement of the policy can have been complete yet.
-                None if self.is_empty() => Graces::always(grace),
+                None if self.is_empty() => GraceHistory::always(grace),
                 known => known.as_ref().map(|it| it.graces.clone()).unwrap_or_default().with_grace(grace, &time.ended),
             };
-            books.push(Book {
+            books.push(AccountBook {
                 number: known.as_ref().map_or(revision * NUMBERS_PER_REVISION + at, |book| book.number),
                 since: known.as_ref().map_or(now, |book| book.since),
                 name: limit.name.as_str().into(),
@@ -376,7 +376,7 @@ impl Books {
 }
 
 /// Gives the books of a policy's present limits the overflows that it has at this revision.
-fn set_payers(books: &mut [Book], policy: &Policy, revision: u64) {
+fn set_payers(books: &mut [AccountBook], policy: &Policy, revision: u64) {
     for position in 0..books.len() {
         let target = policy.overflow_target(&books[position].name);
         let payer = target.and_then(|limit| books.iter().find(|book| *book.name == *limit.name));

@@ -20,10 +20,10 @@ const LEAPS_MAX: usize = 32;
 /// From [`INVOICES`](crate::base::level::INVOICES) on, only a longer step back moves a period, or lets one begin that had ended.
 const REWIND_SECONDS: u64 = 24 * 3600;
 
-/// For some steps back, [`DatePeaks::count`] and the date in seconds before them. The dates descend.
+/// For some steps back, [`DateRewinds::count`] and the date in seconds before them. The dates descend.
 type Peaks = Arc<[(u32, u64)]>;
 
-/// The latest date since [`DatePeaks::count`] had this value.
+/// The latest date since [`DateRewinds::count`] had this value.
 fn latest_since(peaks: &Peaks, count: u32, today: u64) -> u64 {
     peaks.iter().find(|(before, _)| *before >= count).map_or(today, |(_, peak)| today.max(*peak))
 }
@@ -58,7 +58,7 @@ impl EndedPeriods {
         Self { peaks: Peaks::default(), reached }
     }
 
-    /// For a period that was placed when [`DatePeaks::count`] had this value.
+    /// For a period that was placed when [`DateRewinds::count`] had this value.
     pub fn includes(&self, end: u64, count: u32) -> bool {
         end <= latest_since(&self.peaks, count, self.reached)
     }
@@ -74,7 +74,7 @@ impl EndedPeriods {
 /// A step back of the date by more than a day.
 #[derive(Clone, Copy)]
 pub(crate) struct Rewind {
-    /// [`DatePeaks::count`] before it.
+    /// [`DateRewinds::count`] before it.
     pub count: u32,
     /// In seconds.
     pub to: u64,
@@ -83,10 +83,10 @@ pub(crate) struct Rewind {
 /// A long step back of the date. The dates are in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Leap {
-    /// [`DatePeaks::count`] before it.
+    /// [`DateRewinds::count`] before it.
     pub count: u32,
     pub at: ClusterTime,
-    /// [`DatePeaks::peaks`] before it.
+    /// [`DateRewinds::peaks`] before it.
     peaks: Peaks,
     from: u64,
     pub to: u64,
@@ -96,14 +96,14 @@ pub(super) struct Leap {
 /// The jump forward that has undone a [`Leap`].
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Return {
-    /// [`DatePeaks::count`] at that time.
+    /// [`DateRewinds::count`] at that time.
     pub count: u32,
     /// The latest date between the two, in seconds.
     pub latest: u64,
 }
 
 impl Leap {
-    /// The latest date before it, since [`DatePeaks::count`] had this value.
+    /// The latest date before it, since [`DateRewinds::count`] had this value.
     pub fn latest_since(&self, count: u32) -> u64 {
         latest_since(&self.peaks, count, self.from)
     }
@@ -128,14 +128,14 @@ pub(crate) struct MovingLeap {
 pub(crate) struct SinceRaise {
     /// The latest date before the level was raised; 0 if there was none.
     date: u64,
-    /// [`DatePeaks::count`] at that time.
+    /// [`DateRewinds::count`] at that time.
     count: u32,
     /// [`AccountClock::reached`] after the last step back.
     reached: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct DatePeaks {
+pub(crate) struct DateRewinds {
     /// How often the date was set back.
     pub count: u32,
     peaks: Peaks,
@@ -146,7 +146,7 @@ pub(crate) struct DatePeaks {
     pub since_raise: Option<SinceRaise>,
 }
 
-impl DatePeaks {
+impl DateRewinds {
     /// Begins the rules of [`INVOICES`](crate::base::level::INVOICES).
     pub fn raise(&mut self, today: Date) {
         let date = latest_since(&self.peaks, 0, today.seconds());
@@ -227,7 +227,7 @@ pub(crate) struct AccountClock<'a> {
     /// The date, even if the leader has yet to confirm it.
     pub today: Date,
     pub level: Level,
-    pub peaks: &'a DatePeaks,
+    pub peaks: &'a DateRewinds,
     pub open: &'a OpenCharges,
 }
 
@@ -253,7 +253,7 @@ impl AccountClock<'_> {
         self.latest_since(0).max(self.reached())
     }
 
-    /// The latest date in seconds since [`DatePeaks::count`] had this value.
+    /// The latest date in seconds since [`DateRewinds::count`] had this value.
     pub fn latest_since(&self, count: u32) -> u64 {
         latest_since(&self.peaks.peaks, count, self.today.seconds())
     }

@@ -22,7 +22,7 @@ mod stints;
 use serde::{Deserialize, Serialize};
 
 use self::corrections::{DownwardCorrection, UpwardCorrection};
-use self::stints::{ListedStint, Stint, Stints};
+use self::stints::{ListedStint, PlanStint, Stints};
 use super::open_charges::PeriodCharges;
 use crate::base::arithmetic::Minus;
 use crate::log::accounts::TOTAL_MAX;
@@ -56,7 +56,7 @@ struct Covered {
 
 impl Covered {
     /// Adds the next stint. With 60 covered, a stint of 50 under a plan of 100 makes 100. With 360 covered, it adds nothing.
-    fn with(self, stint: Stint) -> Self {
+    fn with(self, stint: PlanStint) -> Self {
         if stint.total == 0 {
             return self;
         }
@@ -77,10 +77,10 @@ pub(super) struct Cover {
     /// Only if it is the latest correction, and has covered something again.
     last_upward: Option<UpwardCorrection>,
     /// All listed stints but the current one, in the order in which they count.
-    others: Vec<Stint>,
+    others: Vec<PlanStint>,
     /// How many of the `others` precede the current stint. All do, unless the list is so long that [`stints`] groups it by plan.
     current_position: usize,
-    /// With the next two, the fields of the current [`Stint`].
+    /// With the next two, the fields of the current [`PlanStint`].
     current_number: u32,
     current_plan: u64,
     current_cut: u128,
@@ -120,10 +120,10 @@ impl Cover {
     }
 
     /// The listed stints, including the current one.
-    fn stints(&self, total: u128) -> impl Iterator<Item = Stint> {
+    fn stints(&self, total: u128) -> impl Iterator<Item = PlanStint> {
         let (before, after) = self.others.split_at(self.current_position.min(self.others.len()));
         let total = total.minus(self.outside_current);
-        let current = Stint { number: self.current_number, plan: self.current_plan, total, cut: self.current_cut };
+        let current = PlanStint { number: self.current_number, plan: self.current_plan, total, cut: self.current_cut };
         before.iter().copied().chain([current]).chain(after.iter().copied())
     }
 

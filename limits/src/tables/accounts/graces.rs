@@ -23,7 +23,7 @@ const FORMER_MAX: usize = 8;
 const MINUTE_SECONDS: u64 = 60;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Graces {
+pub(super) struct GraceHistory {
     /// For the periods that end after the latest edit.
     present: u32,
     /// The oldest first. A period has the first one that includes it.
@@ -38,7 +38,7 @@ struct FormerGrace {
     seconds: u32,
 }
 
-impl Graces {
+impl GraceHistory {
     /// One grace for all periods, also for those that have ended.
     pub fn always(present: u32) -> Self {
         Self { present, former: Vec::new() }
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn no_number_of_edits_prolongs_the_grace_of_an_ended_period() {
-        let mut graces = Graces::default();
+        let mut graces = GraceHistory::default();
         for edit in 1..40 {
             let peak = 60 * edit;
             let before = graces.clone();
@@ -126,14 +126,14 @@ mod tests {
 
     #[test]
     fn span_closes_with_its_longest_grace() {
-        let graces = Graces::always(1000).with_grace(10, &EndedPeriods::by(130));
+        let graces = GraceHistory::always(1000).with_grace(10, &EndedPeriods::by(130));
         let closes = [0, 120].map(|after| graces.last_close(EndRange::between(after, 250)));
         assert_eq!(closes, [Some(1120), Some(250)]);
     }
 
     #[test]
     fn edit_under_a_wrong_date_applies_after_its_correction_and_reopens_nothing() {
-        let mut graces = Graces::always(10).with_grace(50, &EndedPeriods::by(600_000));
+        let mut graces = GraceHistory::always(10).with_grace(50, &EndedPeriods::by(600_000));
         graces.rewind(Rewind { count: 0, to: 90 });
         let [before, after] = [0, 1].map(|set_backs| [60, 120].map(|end| graces.closes_at(end, set_backs) - end));
         assert_eq!((before, after), ([10, 10], [10, 50]));

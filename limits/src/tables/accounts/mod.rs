@@ -3,7 +3,7 @@
 //!
 //! | word | meaning |
 //! |---|---|
-//! | [`Book`] | a limit with accounts. It is *retired* once its policy no longer has it |
+//! | [`AccountBook`] | a limit with accounts. It is *retired* once its policy no longer has it |
 //! | [`Account`] | the periods of one client in one book. A *balance* has one period, which never ends |
 //! | [`Tally`] | the figures of one period. Its amounts change only through a [`PeriodEdit`] |
 //! | plan | the limit that the policy or an override gives a client. Its *terms* are the plan and the keys that select it |
@@ -13,8 +13,7 @@
 //! | [cover] | how much of a period's use its plans have included |
 //! | open charges | what reservations have of a period, while they can be settled |
 //! | final | ended, past its [grace](graces), and without open charges. A final period never changes |
-//! | set-back | a step back of the cluster's date. [`DatePeaks`] has the dates before them, so that no period reopens |
-//! | novelty | which part of an account a request has created: the account, a period, or the end of one |
+//! | set-back | a step back of the cluster's date. [`DateRewinds`] has the dates before them, so that no period reopens |
 //! | survey | a visit of all counters on behalf of [statements](super::statements) |
 
 mod account;
@@ -37,8 +36,8 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::account::{Account, PastTerms};
 pub(crate) use self::adjustment::StoredAdjustment;
-pub(crate) use self::books::{Book, BookAdditions, Books, EditTime};
-pub(crate) use self::closing::{AccountClock, DatePeaks, Rewind, SinceRaise};
+pub(crate) use self::books::{AccountBook, AccountBooks, BookAdditions, EditTime};
+pub(crate) use self::closing::{AccountClock, DateRewinds, Rewind, SinceRaise};
 pub(crate) use self::drawn::Payment;
 pub(crate) use self::end_range::EndRange;
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
@@ -54,5 +53,5 @@ pub(crate) struct AccountRegister {
     /// The number of decisions and adjustments that have created accounts. It distinguishes an account from a deleted one with the
     /// same id.
     pub opened: u64,
-    pub peaks: DatePeaks,
+    pub peaks: DateRewinds,
 }

@@ -1,4 +1,4 @@
-//! The [books](Books) of all policies.
+//! The [books](AccountBooks) of all policies.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::{PolicyRow, PolicyTable};
 use crate::base::time::ClusterTime;
 use crate::policy::accounts::AccountOptions;
 use crate::policy::{Limit, PolicyId, PolicyName};
-use crate::tables::accounts::{BookAdditions, Books, EditTime, Rewind};
+use crate::tables::accounts::{AccountBooks, BookAdditions, EditTime, Rewind};
 
 impl PolicyRow {
     /// Its `keepUseFor` for accounts, also if it no longer has the field `accounts`.
@@ -27,7 +27,7 @@ impl PolicyTable {
         }
     }
 
-    /// See [`Books::raise`].
+    /// See [`AccountBooks::raise`].
     pub fn raise_books(&mut self, time: &EditTime) {
         for (id, row) in &mut self.rows {
             let row_ends = self.kept.until.get_mut(id);
@@ -40,7 +40,7 @@ impl PolicyTable {
         self.index_kept();
     }
 
-    /// See [`Books::rewind`].
+    /// See [`AccountBooks::rewind`].
     pub fn rewind_books(&mut self, to: Rewind) {
         self.rows.values_mut().for_each(|row| row.books.rewind(to));
     }
@@ -73,7 +73,7 @@ impl PolicyTable {
     }
 
     /// [`PolicyRow::books`] of each row that has any. Snapshots have them from version 4 on.
-    pub fn books(&self) -> BTreeMap<PolicyId, Books> {
+    pub fn books(&self) -> BTreeMap<PolicyId, AccountBooks> {
         self.rows_with_books().map(|(id, row)| (id, row.books.clone())).collect()
     }
 
@@ -84,7 +84,7 @@ impl PolicyTable {
 
     pub fn set_books(
         &mut self,
-        mut books: BTreeMap<PolicyId, Books>,
+        mut books: BTreeMap<PolicyId, AccountBooks>,
         mut book_additions: BTreeMap<PolicyId, Vec<BookAdditions>>,
     ) {
         for (id, row) in &mut self.rows {

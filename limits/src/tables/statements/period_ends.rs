@@ -10,7 +10,7 @@ use super::unsettled::ReservedPeriod;
 use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::policy::calendar::Period;
-use crate::tables::accounts::{AccountClock, Book, EndRange, Tally};
+use crate::tables::accounts::{AccountBook, AccountClock, EndRange, Tally};
 
 /// Beyond this many, the oldest count as dropped. Clients share their ends, unless overrides give them other calendars.
 const ENDS_MAX: usize = 8192;
@@ -113,14 +113,14 @@ impl PeriodEnds {
     }
 
     /// Applies the closing of a retired book once the date has reached it.
-    pub fn follow_closing(&mut self, book: &Book, clock: AccountClock<'_>) {
+    pub fn follow_closing(&mut self, book: &AccountBook, clock: AccountClock<'_>) {
         if let Some(date) = book.closes_at().filter(|date| *date <= clock.peak()) {
             self.close(date);
         }
     }
 
     /// Removes the ends that an account may have dropped, and those of unnamed counters that have ended.
-    pub fn take_passed(&mut self, book: &Book, idle_through: u64, clock: AccountClock<'_>) -> Losses {
+    pub fn take_passed(&mut self, book: &AccountBook, idle_through: u64, clock: AccountClock<'_>) -> Losses {
         self.follow_closing(book, clock);
         let reached = clock.reached();
         let mut losses = Losses::default();
@@ -144,7 +144,7 @@ impl PeriodEnds {
     }
 
     /// Everything, because its book has gone.
-    pub fn into_losses(mut self, book: &Book) -> Losses {
+    pub fn into_losses(mut self, book: &AccountBook) -> Losses {
         if let Some(date) = book.closes_at() {
             self.close(date);
         }

@@ -65,12 +65,12 @@ pub(crate) struct SurveyVisit {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Survey {
+pub(crate) struct CounterSurvey {
     next: SurveyPosition,
     tasks: BTreeMap<SurveyKey, SurveyTask>,
 }
 
-impl Survey {
+impl CounterSurvey {
     pub fn is_running(&self) -> bool {
         !self.tasks.is_empty()
     }

@@ -7,7 +7,7 @@ use imbl::OrdMap;
 use crate::base::indexes::change_sum;
 use crate::base::time::ClusterTime;
 use crate::policy::PolicyId;
-use crate::tables::accounts::Book;
+use crate::tables::accounts::AccountBook;
 
 /// The reservations of so long a time share an entry.
 const SHARED_NS: u64 = 60_000_000_000;
@@ -47,7 +47,7 @@ impl UnsettledPeriods {
     }
 
     /// Those of the limits with the name of this book, since it was opened.
-    pub fn of_book(&self, policy: PolicyId, book: &Book) -> impl Iterator<Item = &ReservedPeriod> {
+    pub fn of_book(&self, policy: PolicyId, book: &AccountBook) -> impl Iterator<Item = &ReservedPeriod> {
         // A restore leaves the revision 0.
         let is_since_opening =
             move |period: &ReservedPeriod| period.revision == 0 || period.revision >= book.revision();

@@ -17,7 +17,7 @@ use super::exchange::{Answer, Exchange};
 use super::head::Headers;
 use super::hold::Hold;
 use super::received::{ARRIVAL_TIME_MAX, MESSAGE_BYTES_MAX, Messages, Received, Unreadable};
-use super::replies::{self, Passage, RequestBody, Wanted};
+use super::replies::{self, ProcessingOptions, RequestBody, Wanted};
 use super::streams::StreamPlace;
 use super::{Call, ExternalProcessor, denial};
 use crate::metrics::{Hint, Uncounted};
@@ -99,7 +99,7 @@ impl Conversation {
     /// Lets an admitted request pass, and follows its response.
     async fn pass(&mut self, Admitted { headers, reserved }: Admitted, place: Arc<StreamPlace>) {
         let processor = Arc::clone(&self.processor);
-        let passage = reserved.as_ref().map_or(Passage::default(), |(_, meter)| meter.passage);
+        let passage = reserved.as_ref().map_or(ProcessingOptions::default(), |(_, meter)| meter.passage);
         let hold =
             reserved.map(|(reserved, meter)| Hold::start(Arc::clone(&processor), reserved, meter, Arc::clone(&place)));
         let (Some(()), Some(headers)) = (self.reply(replies::request_headers(passage)).await, headers) else {

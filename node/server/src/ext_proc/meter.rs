@@ -9,7 +9,7 @@ use super::cost_reader::{CostReader, parse_cost};
 use super::filter_settings::FilterSettings;
 use super::head::Headers;
 use super::model::{Counted, End, Ending, ModelCall, ModelRequest};
-use super::replies::{Passage, RequestBody, Wanted};
+use super::replies::{ProcessingOptions, RequestBody, Wanted};
 use crate::metrics::{CostOutcome, Outcomes};
 
 const SWITCHING_PROTOCOLS: u64 = 101;
@@ -22,7 +22,7 @@ const REQUEST_ID_BYTES_MAX: usize = 128;
 pub(super) struct Meter {
     binding: Arc<Binding>,
     level: Level,
-    pub passage: Passage,
+    pub passage: ProcessingOptions,
     /// `None` if no cost is from `ModelUsage`, or the request can cost no tokens.
     call: Option<Box<ModelCall>>,
     response: Progress,
@@ -73,7 +73,8 @@ impl Meter {
             body = request.body(options);
             call = Some(Box::new(ModelCall::new(request, level)));
         }
-        let passage = Passage { asks_for_identity: call.is_some() || pointers(binding).next().is_some(), body };
+        let passage =
+            ProcessingOptions { asks_for_identity: call.is_some() || pointers(binding).next().is_some(), body };
         let is_free = !binding.costs.is_empty()
             && level.frees_empty_responses()
             && matches!(request.single(":method"), Some(b"HEAD" | b"OPTIONS"));

@@ -43,7 +43,7 @@ pub(super) enum Wanted {
 
 /// What the node does with a request that passes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Passage {
+pub(super) struct ProcessingOptions {
     /// A compressed response has no readable cost.
     pub asks_for_identity: bool,
     pub body: RequestBody,
@@ -94,7 +94,7 @@ pub(super) fn immediate(head: &Parts, body: Bytes, grpc_status: Option<Code>) ->
 }
 
 /// Lets a request pass.
-pub(super) fn request_headers(Passage { asks_for_identity, body }: Passage) -> Bytes {
+pub(super) fn request_headers(ProcessingOptions { asks_for_identity, body }: ProcessingOptions) -> Bytes {
     let identity = asks_for_identity.then(|| (ACCEPT_ENCODING, axum::http::HeaderValue::from_static("identity")));
     let mutation = changed(&identity.into_iter().collect(), body == RequestBody::Edited);
     reply(Reply::RequestHeaders(mutation), Some((body, Wanted::Nothing)))

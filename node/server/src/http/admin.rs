@@ -24,47 +24,47 @@ use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body, bad_request
 use super::error_codes::HasCode as _;
 use super::older_members::NewFields;
 use super::overrides::changes::{apply_set, plan_set, refuse_set};
-use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer, bindings};
+use super::{CHANGE_DEADLINE, HttpState, SharedHttpState, answer, bindings};
 
 /// `PUT /v1/policies/{ns}/{name}`: creates or replaces one policy of owner `api`.
 pub(super) async fn put_policy(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts((namespace, name)): PathParts<(String, String)>,
     headers: HeaderMap,
     BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
-    let Some(parsed) = in_turn(&doors, || parse_policy(&body, is_yaml(&headers))).await else {
+    let Some(parsed) = in_turn(&http_state, || parse_policy(&body, is_yaml(&headers))).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
     };
     let policy = parsed.map_err(bad_body)?;
     check_same_name(&policy.name, &PolicyName { namespace, name })?;
     let policies = vec![policy];
-    let mut warnings = warnings(&doors, Owner::Api, (&policies, &[]), |_| false);
-    warnings.extend(edit_warnings(&doors, Owner::Api, &policies, |_| false));
-    warnings.extend(bindings::warnings(&doors, Owner::Api, (&policies, &[]), |_| false, false));
+    let mut warnings = warnings(&http_state, Owner::Api, (&policies, &[]), |_| false);
+    warnings.extend(edit_warnings(&http_state, Owner::Api, &policies, |_| false));
+    warnings.extend(bindings::warnings(&http_state, Owner::Api, (&policies, &[]), |_| false, false));
     let new_fields = NewFields::of(&policies);
-    Ok(change(&doors, PolicyChange::Put(Owner::Api, policies), &new_fields, warnings).await)
+    Ok(change(&http_state, PolicyChange::Put(Owner::Api, policies), &new_fields, warnings).await)
 }
 
 /// `DELETE /v1/policies/{ns}/{name}`: succeeds too if the policy does not exist.
 pub(super) async fn delete_policy(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
     let name = PolicyName { namespace, name };
-    let mut warnings = edit_warnings(&doors, Owner::Api, &[], |other| *other == name);
-    warnings.extend(bindings::warnings(&doors, Owner::Api, (&[], &[]), |other| *other == name, false));
-    change(&doors, PolicyChange::Delete(Owner::Api, vec![name]), &NewFields::of(&[]), warnings).await
+    let mut warnings = edit_warnings(&http_state, Owner::Api, &[], |other| *other == name);
+    warnings.extend(bindings::warnings(&http_state, Owner::Api, (&[], &[]), |other| *other == name, false));
+    change(&http_state, PolicyChange::Delete(Owner::Api, vec![name]), &NewFields::of(&[]), warnings).await
 }
 
 /// `POST /v1/policies:apply`: replaces all policies of an owner, or adds to them, in one revision. It does the same
 /// with the owner's overrides and bindings, if the set has any: together with the policies. If a member is older, overrides
 /// follow the policies, and bindings are refused.
 pub(super) async fn apply_policies(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
-    let Some(parsed) = in_turn(&doors, || parse_policy_set(&body)).await else {
+    let Some(parsed) = in_turn(&http_state, || parse_policy_set(&body)).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
     };
     let ParsedSet { owner, cluster_id, policies, overrides, bindings, prune, has_only_overrides, rounded_weights } =
@@ -79,21 +79,21 @@ pub(super) async fn apply_policies(
                 ));
             }
         };
-    if let Some(conflict) = other_cluster(&doors, "set", cluster_id.as_deref()) {
+    if let Some(conflict) = other_cluster(&http_state, "set", cluster_id.as_deref()) {
         return Ok(conflict);
     }
-    let mut warnings = warnings(&doors, owner, (&policies, overrides.as_deref().unwrap_or_default()), |_| prune);
-    warnings.extend(edit_warnings(&doors, owner, &policies, |_| prune && !has_only_overrides));
+    let mut warnings = warnings(&http_state, owner, (&policies, overrides.as_deref().unwrap_or_default()), |_| prune);
+    warnings.extend(edit_warnings(&http_state, owner, &policies, |_| prune && !has_only_overrides));
     warnings.extend(rounded_weights);
     let written = (&policies[..], bindings.as_deref().unwrap_or_default());
     warnings.extend(bindings::warnings(
-        &doors,
+        &http_state,
         owner,
         written,
         |_| prune && !has_only_overrides,
         prune && bindings.is_some(),
     ));
-    let limiter = doors.node.limiter();
+    let limiter = http_state.node.limiter();
     let bindings = match bindings {
         Some(wanted) => limiter.plan_bindings(owner, wanted, prune, CHANGE_DEADLINE).await,
         None => Ok(BindingChange::none(owner)),
@@ -102,7 +102,7 @@ pub(super) async fn apply_policies(
         Ok(change) => change,
         Err(unavailable) => return Ok(unknown(unavailable.reason)),
     };
-    let overrides = match plan_set(&doors, owner, overrides, prune).await {
+    let overrides = match plan_set(&http_state, owner, overrides, prune).await {
         Ok(change) => change,
         Err(refusal) => return Ok(*refusal),
     };
@@ -120,7 +120,7 @@ pub(super) async fn apply_policies(
     let wanted = if prune { PolicyChange::ReplaceAll } else { PolicyChange::Put };
     Ok(match (limiter.change_policies(wanted(owner, policies), CHANGE_DEADLINE).await, overrides) {
         (Ok(PolicyOutcome::Applied { revision }), Some(overrides)) => {
-            apply_set(&doors, overrides, Written { revision, warnings }).await
+            apply_set(&http_state, overrides, Written { revision, warnings }).await
         }
         (Ok(outcome), _) => to_response(&outcome, warnings),
         (Err(unavailable), _) => new_fields.failure(unavailable.reason),
@@ -129,16 +129,16 @@ pub(super) async fn apply_policies(
 
 /// `PUT /v1/cluster/members/{id}/decommission`: records that the member is leaving; autopilot removes it. Idempotent.
 pub(super) async fn decommission(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts(id): PathParts<String>,
     RawQuery(query): RawQuery,
 ) -> HandlerResult {
     let id: HexId = id.parse().map_err(bad_request)?;
     let answered = |status, state| answer::json(status, &DecommissionAnswer { member: id, state });
     let outcome = if flag(query.as_deref(), "replace")? {
-        doors.node.limiter().replace_member(id.0, CHANGE_DEADLINE).await
+        http_state.node.limiter().replace_member(id.0, CHANGE_DEADLINE).await
     } else {
-        doors.node.limiter().decommission(id.0, CHANGE_DEADLINE).await
+        http_state.node.limiter().decommission(id.0, CHANGE_DEADLINE).await
     };
     Ok(match outcome {
         Ok(DecommissionOutcome::Intended) => answered(StatusCode::ACCEPTED, DecommissionState::Leaving),
@@ -158,12 +158,12 @@ pub(super) async fn decommission(
 
 /// `POST /v1/cluster/transfer-leader`, with `{"to":ID}` or without a body. Only the leader can do this.
 pub(super) async fn transfer_leader(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
     let body = if body.is_empty() { b"{}" } else { &body[..] };
     let TransferBody { to } = parse_body(body).map_err(bad_request)?;
-    Ok(match doors.node.transfer_leader(to.map(|id| id.0)).await {
+    Ok(match http_state.node.transfer_leader(to.map(|id| id.0)).await {
         Ok(leader) => answer::json(StatusCode::OK, &TransferAnswer { leader: HexId(leader) }),
         Err(reason) => answer::error(StatusCode::CONFLICT, reason.code(), reason.to_string()),
     })
@@ -171,7 +171,7 @@ pub(super) async fn transfer_leader(
 
 /// `POST /v1/cluster/bootstrap`: bootstraps the cluster with exactly these members. Idempotent for the same members.
 pub(super) async fn bootstrap(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
     let BootstrapBody { members } = parse_body(&body).map_err(bad_request)?;
@@ -179,7 +179,7 @@ pub(super) async fn bootstrap(
         return Err(bad_request(format!("members: has {} entries; give 1 to {NODES_MAX}", members.len())));
     }
     let members: BTreeMap<_, _> = members.into_iter().map(|member| (member.id.0, member.name)).collect();
-    let me = doors.node.identity();
+    let me = http_state.node.identity();
     if !members.contains_key(&me.node) {
         let me = HexId(me.node);
         let text = format!("members: this node, {me}, is not one of them; send the request to a node that is");
@@ -192,8 +192,8 @@ pub(super) async fn bootstrap(
             format!("this node already belongs to cluster {cluster}"),
         ));
     }
-    Ok(match doors.node.bootstrap(members).await {
-        Ok(()) => answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id: doors.cluster_id() }),
+    Ok(match http_state.node.bootstrap(members).await {
+        Ok(()) => answer::json(StatusCode::OK, &BootstrapAnswer { cluster_id: http_state.cluster_id() }),
         Err(reason) => answer::error(StatusCode::CONFLICT, ErrorCode::BootstrapFailed, reason.to_string()),
     })
 }
@@ -201,7 +201,7 @@ pub(super) async fn bootstrap(
 /// What a write does to existing accounts. It also deletes those policies of its owner for which `deletes` holds. The operator
 /// reports its own edits in conditions and Events.
 fn edit_warnings(
-    doors: &Doors,
+    http_state: &HttpState,
     owner: Owner,
     written: &[Policy],
     deletes: impl Fn(&PolicyName) -> bool,
@@ -209,11 +209,16 @@ fn edit_warnings(
     if owner == Owner::Operator {
         return Vec::new();
     }
-    long_work(|| write_edit_warnings(written, |of, name| of == owner && deletes(name), &doors.node.rules()))
+    long_work(|| write_edit_warnings(written, |of, name| of == owner && deletes(name), &http_state.node.rules()))
 }
 
-async fn change(doors: &Doors, change: PolicyChange, new_fields: &NewFields, warnings: Vec<Warning>) -> Response<Body> {
-    match doors.node.limiter().change_policies(change, CHANGE_DEADLINE).await {
+async fn change(
+    http_state: &HttpState,
+    change: PolicyChange,
+    new_fields: &NewFields,
+    warnings: Vec<Warning>,
+) -> Response<Body> {
+    match http_state.node.limiter().change_policies(change, CHANGE_DEADLINE).await {
         Ok(outcome) => to_response(&outcome, warnings),
         Err(unavailable) => new_fields.failure(unavailable.reason),
     }

@@ -11,7 +11,7 @@ use quorate_node_replica::admission::UnavailableReason;
 
 use super::answer::{BadRequest, bad_request};
 use super::error_codes::HasCode as _;
-use super::{CHANGE_DEADLINE, Doors, answer, query};
+use super::{CHANGE_DEADLINE, HttpState, answer, query};
 
 /// A query parameter that is false unless it is given.
 pub(super) fn flag(query: Option<&str>, name: &str) -> Result<bool, BadRequest> {
@@ -32,8 +32,8 @@ pub(super) fn check_same_name(in_body: &PolicyName, in_path: &PolicyName) -> Res
 }
 
 /// The response to a `body` that names another cluster than this node's.
-pub(super) fn other_cluster(doors: &Doors, body: &str, named: Option<&str>) -> Option<Response<Body>> {
-    let own = doors.cluster_id();
+pub(super) fn other_cluster(http_state: &HttpState, body: &str, named: Option<&str>) -> Option<Response<Body>> {
+    let own = http_state.cluster_id();
     let named: String = named.filter(|named| *named != own)?.chars().take(64).collect();
     let text = format!("the {body} is for cluster {named:?}, but this node belongs to {own:?}; nothing was changed");
     Some(answer::error(StatusCode::CONFLICT, ErrorCode::OtherCluster, text))
@@ -41,14 +41,14 @@ pub(super) fn other_cluster(doors: &Doors, body: &str, named: Option<&str>) -> O
 
 /// Parses policies, one body at a time: the largest take a core for a second, and many times their size in memory.
 /// `None` if too many others came first.
-pub(super) async fn in_turn<T>(doors: &Doors, parse: impl FnOnce() -> T) -> Option<T> {
-    let _turn = tokio::time::timeout(CHANGE_DEADLINE, doors.parsing.lock()).await.ok()?;
+pub(super) async fn in_turn<T>(http_state: &HttpState, parse: impl FnOnce() -> T) -> Option<T> {
+    let _turn = tokio::time::timeout(CHANGE_DEADLINE, http_state.parsing.lock()).await.ok()?;
     Some(long_work(parse))
 }
 
 /// The likely mistakes in what an owner writes. The operator reports those of its objects in their conditions.
 pub(super) fn warnings(
-    doors: &Doors,
+    http_state: &HttpState,
     owner: Owner,
     written: (&[Policy], &[QuotaOverride]),
     deletes: impl Fn(&PolicyName) -> bool,
@@ -56,7 +56,9 @@ pub(super) fn warnings(
     if owner == Owner::Operator {
         return Vec::new();
     }
-    long_work(|| write_warnings(written, |it| it.owner == owner && deletes(&it.definition.name), &doors.node.rules()))
+    long_work(|| {
+        write_warnings(written, |it| it.owner == owner && deletes(&it.definition.name), &http_state.node.rules())
+    })
 }
 
 /// The response when it is unknown whether a change was made, or when it can never be made.

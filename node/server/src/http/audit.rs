@@ -13,7 +13,7 @@ use quorate_api::http::ErrorCode;
 use quorate_api::spec::{BindingDocument, OverrideDocument};
 use quorate_limits::PolicyName;
 
-use super::{Doors, SharedDoors, answer};
+use super::{HttpState, SharedHttpState, answer};
 use crate::access::{Origin, Sender};
 
 /// The length of the longest text that a line contains about the state, in characters.
@@ -23,7 +23,12 @@ const STATE_CHARACTERS_MAX: usize = 2000;
 #[derive(Clone)]
 pub(super) struct Audited(pub String);
 
-pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Request, next: Next) -> Response<Body> {
+pub(super) async fn audit(
+    State(http_state): SharedHttpState,
+    sender: Sender,
+    request: Request,
+    next: Next,
+) -> Response<Body> {
     if request.headers().contains_key(ORIGIN) {
         // Only browsers send it. Any page could otherwise change a cluster on its reader's machine.
         return answer::error(StatusCode::FORBIDDEN, ErrorCode::Forbidden, "changes from web pages are refused");
@@ -35,7 +40,8 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
         let names = parts.extract::<Path<Vec<(String, String)>>>().await.map(|Path(names)| names).unwrap_or_default();
         let what = format!("{} {}", parts.method, parts.uri.path());
         let kind = parts.uri.path().split('/').nth(2).unwrap_or_default().to_owned();
-        let state = || if kind == "accounts" || kind == "reset" { String::new() } else { state(&doors, &names, &kind) };
+        let state =
+            || if kind == "accounts" || kind == "reset" { String::new() } else { state(&http_state, &names, &kind) };
         let before = state();
         let response = next.run(Request::from_parts(parts, body)).await;
         let after = response
@@ -65,8 +71,8 @@ pub(super) async fn audit(State(doors): SharedDoors, sender: Sender, request: Re
 }
 
 /// What a change may change: the object that the path names, or a summary of the cluster. `kind` is the segment after `/v1`.
-fn state(doors: &Doors, names: &[(String, String)], kind: &str) -> String {
-    let rules = doors.node.rules();
+fn state(http_state: &HttpState, names: &[(String, String)], kind: &str) -> String {
+    let rules = http_state.node.rules();
     let text = if let [(_, namespace), (_, name)] = names {
         let name = PolicyName { namespace: namespace.clone(), name: name.clone() };
         let spec = if kind == "overrides" {
@@ -80,7 +86,7 @@ fn state(doors: &Doors, names: &[(String, String)], kind: &str) -> String {
         };
         spec.and_then(Result::ok).unwrap_or_else(|| "none".to_owned())
     } else {
-        let status = doors.node.status();
+        let status = http_state.node.status();
         let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
         let leader = status.members.iter().find(|member| Some(member.id) == status.leader);
         format!(
@@ -89,7 +95,7 @@ fn state(doors: &Doors, names: &[(String, String)], kind: &str) -> String {
             rules.revision(),
             members.join(", "),
             leader.map_or("none", |leader| &leader.name),
-            doors.node.counters_max(),
+            http_state.node.counters_max(),
             rules.overrides().len(),
             rules.overrides().revision(),
             rules.bindings().len()

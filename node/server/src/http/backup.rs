@@ -17,21 +17,22 @@ use quorate_node_replica::node::Backup;
 use super::admin_requests::flag;
 use super::answer::HandlerResult;
 use super::error_codes::HasCode as _;
-use super::{SharedDoors, answer};
+use super::{SharedHttpState, answer};
 
-pub(super) async fn backup(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
+pub(super) async fn backup(State(http_state): SharedHttpState, RawQuery(query): RawQuery) -> HandlerResult {
     let stale = flag(query.as_deref(), "stale")?;
     let is_dry_run = flag(query.as_deref(), "dryRun")?;
     let unavailable = |code, reason: &str| Ok(answer::error(StatusCode::SERVICE_UNAVAILABLE, code, reason));
     // Each copy of the state may come to take as much memory as the state itself.
-    let Ok(turn) = Arc::clone(&doors.backing_up).try_lock_owned() else {
+    let Ok(turn) = Arc::clone(&http_state.backing_up).try_lock_owned() else {
         let text = "this node is sending another backup; try again when that has ended, or ask another node";
         return unavailable(ErrorCode::Overloaded, text);
     };
-    let Backup { header, state } = match if stale { doors.node.stale_backup() } else { doors.node.backup().await } {
-        Ok(backup) => backup,
-        Err(reason) => return unavailable(reason.code(), &reason.to_string()),
-    };
+    let Backup { header, state } =
+        match if stale { http_state.node.stale_backup() } else { http_state.node.backup().await } {
+            Ok(backup) => backup,
+            Err(reason) => return unavailable(reason.code(), &reason.to_string()),
+        };
     if is_dry_run {
         return Ok(answer::json(StatusCode::OK, &header));
     }

@@ -16,11 +16,11 @@ use quorate_node_replica::admission::UnavailableReason;
 use super::admin_requests::{check_same_name, in_turn, is_yaml, unknown};
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_body};
 use super::error_codes::HasCode as _;
-use super::{CHANGE_DEADLINE, Doors, SharedDoors, answer};
+use super::{CHANGE_DEADLINE, HttpState, SharedHttpState, answer};
 
 /// `GET /v1/bindings`, ordered by name.
-pub(super) async fn list(State(doors): SharedDoors) -> Response<Body> {
-    doors.binding_list.respond(&doors, "bindings", render).await
+pub(super) async fn list(State(http_state): SharedHttpState) -> Response<Body> {
+    http_state.binding_list.respond(&http_state, "bindings", render).await
 }
 
 fn render(rules: &Rules) -> serde_json::Result<Vec<u8>> {
@@ -32,11 +32,11 @@ fn render(rules: &Rules) -> serde_json::Result<Vec<u8>> {
 
 /// `GET /v1/bindings/{ns}/{name}`
 pub(super) async fn get(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
     let name = PolicyName { namespace, name };
-    if let Some(stored) = doors.node.rules().bindings().find(&name) {
+    if let Some(stored) = http_state.node.rules().bindings().find(&name) {
         return answer::json(StatusCode::OK, &view(stored));
     }
     let text = format!("there is no binding {}; GET /v1/bindings lists all", policy_ref(&name));
@@ -49,34 +49,34 @@ fn view(stored: &StoredBinding) -> BindingView {
 
 /// `PUT /v1/bindings/{ns}/{name}`: creates or replaces one binding of owner `api`.
 pub(super) async fn put(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts((namespace, name)): PathParts<(String, String)>,
     headers: HeaderMap,
     BoundedBody(body): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
-    let Some(parsed) = in_turn(&doors, || parse_binding(&body, is_yaml(&headers))).await else {
+    let Some(parsed) = in_turn(&http_state, || parse_binding(&body, is_yaml(&headers))).await else {
         return Ok(unknown(UnavailableReason::Overloaded));
     };
     let ParsedBinding { binding, rounded_weight } = parsed.map_err(bad_body)?;
     check_same_name(&binding.name, &PolicyName { namespace, name })?;
     let rounded_weight = rounded_weight.map(|mistake| Warning::new(&binding.name, mistake));
     let put = vec![binding];
-    let mut warnings = warnings(&doors, Owner::Api, (&[], &put), |_| false, false);
+    let mut warnings = warnings(&http_state, Owner::Api, (&[], &put), |_| false, false);
     warnings.extend(rounded_weight);
-    Ok(change(&doors, BindingChange { owner: Owner::Api, put, delete: Vec::new() }, warnings).await)
+    Ok(change(&http_state, BindingChange { owner: Owner::Api, put, delete: Vec::new() }, warnings).await)
 }
 
 /// `DELETE /v1/bindings/{ns}/{name}`: succeeds too if the binding does not exist.
 pub(super) async fn delete(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
     let delete = vec![PolicyName { namespace, name }];
-    change(&doors, BindingChange { owner: Owner::Api, put: Vec::new(), delete }, Vec::new()).await
+    change(&http_state, BindingChange { owner: Owner::Api, put: Vec::new(), delete }, Vec::new()).await
 }
 
-async fn change(doors: &Doors, change: BindingChange, warnings: Vec<Warning>) -> Response<Body> {
-    match doors.node.limiter().change_bindings(change, CHANGE_DEADLINE).await {
+async fn change(http_state: &HttpState, change: BindingChange, warnings: Vec<Warning>) -> Response<Body> {
+    match http_state.node.limiter().change_bindings(change, CHANGE_DEADLINE).await {
         Ok(BindingOutcome::Applied { revision }) => answer::json(StatusCode::OK, &Written { revision, warnings }),
         Ok(BindingOutcome::Refused(refusal)) => refuse(&refusal),
         Err(unavailable) => unknown(unavailable.reason),
@@ -86,13 +86,13 @@ async fn change(doors: &Doors, change: BindingChange, warnings: Vec<Warning>) ->
 /// The likely mistakes in bindings after a write, which also deletes those policies of its owner for which `deletes` holds. The
 /// operator reports its own in conditions.
 pub(super) fn warnings(
-    doors: &Doors,
+    http_state: &HttpState,
     owner: Owner,
     written: (&[Policy], &[Binding]),
     deletes: impl Fn(&PolicyName) -> bool,
     prunes_bindings: bool,
 ) -> Vec<Warning> {
-    let rules = doors.node.rules();
+    let rules = http_state.node.rules();
     if owner == Owner::Operator || (written.1.is_empty() && rules.bindings().is_empty()) {
         return Vec::new();
     }

@@ -16,7 +16,7 @@ use quorate_node_replica::built_in_policies::{BUCKET_DOMAIN, BUCKET_KEY};
 
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::error_codes::HasCode as _;
-use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, DECISION_DEADLINE, SharedDoors, admin_requests, answer};
+use super::{BODY_BYTES_MAX, CHANGE_DEADLINE, DECISION_DEADLINE, SharedHttpState, admin_requests, answer};
 use crate::headers;
 
 /// As in that program's API description, from which clients were written. Its code returns `Hello, World!`.
@@ -43,9 +43,12 @@ pub fn parse_body(body: &[u8]) -> Result<String, String> {
     }
 }
 
-pub(super) async fn create(State(doors): SharedDoors, BoundedBody(body): BoundedBody<BODY_BYTES_MAX>) -> HandlerResult {
+pub(super) async fn create(
+    State(http_state): SharedHttpState,
+    BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
+) -> HandlerResult {
     let name = parse_body(&body).map_err(bad_request)?;
-    Ok(match doors.node.limiter().create_bucket(&name, DECISION_DEADLINE).await {
+    Ok(match http_state.node.limiter().create_bucket(&name, DECISION_DEADLINE).await {
         Ok(outcome) => created(&name, &outcome),
         Err(Unavailable { reason, .. }) if reason.may_have_taken_effect() => {
             let hint = "the bucket may have been created: GET /v1/buckets on the admin port lists all";
@@ -70,7 +73,7 @@ fn created(name: &str, outcome: &ClientNameOutcome) -> Response<Body> {
     }
 }
 
-pub(super) async fn example(State(doors): SharedDoors, headers: HeaderMap) -> Response<Body> {
+pub(super) async fn example(State(http_state): SharedHttpState, headers: HeaderMap) -> Response<Body> {
     let since = Instant::now();
     let text = headers.get(API_ID).map(HeaderValue::as_bytes).unwrap_or_default();
     if text.is_empty() {
@@ -79,17 +82,17 @@ pub(super) async fn example(State(doors): SharedDoors, headers: HeaderMap) -> Re
     let text = String::from_utf8_lossy(text);
     // An invalid id cannot be registered, so the cluster need not be asked.
     let Ok(id) = text.parse::<ClientNameId>() else { return not_found(&text) };
-    let name = match doors.node.limiter().find_bucket(id, DECISION_DEADLINE).await {
+    let name = match http_state.node.limiter().find_bucket(id, DECISION_DEADLINE).await {
         Ok(Some(name)) => name,
         Ok(None) => return not_found(&text),
         Err(unavailable) => {
             let answer = answer::undecided(&unavailable, hello);
-            doors.bucket_callers.count(since, &Err(unavailable));
+            http_state.bucket_callers.count(since, &Err(unavailable));
             return answer;
         }
     };
-    doors.metrics.by_client.count(&name);
-    match doors.bucket_callers.decide_since(since, &request(id), DECISION_DEADLINE).await {
+    http_state.metrics.by_client.count(&name);
+    match http_state.bucket_callers.decide_since(since, &request(id), DECISION_DEADLINE).await {
         Ok(verdict) => decided(&verdict),
         Err(unavailable) => answer::undecided(&unavailable, hello),
     }
@@ -125,15 +128,15 @@ fn hello() -> Response<Body> {
 }
 
 /// `GET /v1/buckets` of the admin port: all names that this node has applied, in their order.
-pub(super) async fn list(State(doors): SharedDoors) -> Response<Body> {
-    let buckets = doors.node.limiter().buckets();
+pub(super) async fn list(State(http_state): SharedHttpState) -> Response<Body> {
+    let buckets = http_state.node.limiter().buckets();
     let buckets: Vec<_> = buckets.iter().map(|(name, id)| Bucket { name, id: id.to_string() }).collect();
     answer::json(StatusCode::OK, &BucketList { buckets })
 }
 
 /// `DELETE /v1/buckets/{name}` of the admin port: succeeds too if the name does not exist.
-pub(super) async fn delete(State(doors): SharedDoors, PathParts(name): PathParts<String>) -> Response<Body> {
-    match doors.node.limiter().delete_bucket(name.clone(), CHANGE_DEADLINE).await {
+pub(super) async fn delete(State(http_state): SharedHttpState, PathParts(name): PathParts<String>) -> Response<Body> {
+    match http_state.node.limiter().delete_bucket(name.clone(), CHANGE_DEADLINE).await {
         Ok(()) => answer::json(StatusCode::OK, &NewBucket { name: Some(name) }),
         Err(unavailable) => admin_requests::unknown(unavailable.reason),
     }

@@ -16,23 +16,23 @@ use super::check_json::{Granted, allowed, bounded, is_valid, respond, status_of,
 use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
-use super::{BODY_BYTES_MAX, CHECK_BODY_BYTES_MAX, Doors, SharedDoors, answer, combined, holds};
+use super::{BODY_BYTES_MAX, CHECK_BODY_BYTES_MAX, HttpState, SharedHttpState, answer, combined, holds};
 use crate::access::Sender;
 use crate::half_close::{Connection, SharedStream};
 
 pub(super) async fn check(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     connection: Connection,
     headers: CheckHeaders,
     BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
 ) -> Response<Body> {
-    doors.with_role(check_any(&doors, &sender, connection.stream(), headers, &body).await)
+    http_state.with_role(check_any(&http_state, &sender, connection.stream(), headers, &body).await)
 }
 
 /// `stream` is watched while a check waits. It is borrowed, so that other checks pay nothing for it.
 pub(super) async fn check_any(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     stream: Option<&SharedStream>,
     headers: CheckHeaders,
@@ -42,35 +42,36 @@ pub(super) async fn check_any(
     let timeout = timeout.ok_or_else(|| bad_request(CheckHeaders::INVALID_TIMEOUT))?;
     let deadline = timeout.deadline;
     if is_probe {
-        return Ok(Box::pin(probe(doors, deadline)).await);
+        return Ok(Box::pin(probe(http_state, deadline)).await);
     }
     // Refusals are left to the general way below.
     let is_valid = |request: &Request| is_valid(sender, request);
     match PlainChecks::read(body) {
         Some(PlainChecks::One(request)) if !key.is_present() && is_valid(&request) => {
-            return Ok(decide_one(doors, &request, deadline).await);
+            return Ok(decide_one(http_state, &request, deadline).await);
         }
         Some(PlainChecks::Batch(requests)) if requests.iter().all(is_valid) => {
-            return Ok(decide_batch(doors, &requests, deadline).await);
+            return Ok(decide_batch(http_state, &requests, deadline).await);
         }
         _ => {}
     }
     // Boxed, so that the future of a plain check stays small.
-    Box::pin(check_parsed(doors, sender, Connection::of(stream), key, body, timeout)).await
+    Box::pin(check_parsed(http_state, sender, Connection::of(stream), key, body, timeout)).await
 }
 
 /// Answers as if no policy matched, and counts no decision.
-async fn probe(doors: &Doors, deadline: Duration) -> Response<Body> {
-    match doors.node.limiter().probe(deadline).await {
-        Ok(()) => {
-            answer::json(StatusCode::OK, &CheckAnswer { unavailable: false, ..allowed(doors.node.rules().revision()) })
-        }
+async fn probe(http_state: &HttpState, deadline: Duration) -> Response<Body> {
+    match http_state.node.limiter().probe(deadline).await {
+        Ok(()) => answer::json(
+            StatusCode::OK,
+            &CheckAnswer { unavailable: false, ..allowed(http_state.node.rules().revision()) },
+        ),
         Err(reason) => answer::unavailable(reason),
     }
 }
 
 async fn check_parsed(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     connection: Connection,
     key: IdempotencyKey,
@@ -82,17 +83,17 @@ async fn check_parsed(
         CheckRequest::One(check) if check.wait.is_some() && body.len() > BODY_BYTES_MAX => {
             Ok(answer::too_long(BODY_BYTES_MAX))
         }
-        CheckRequest::One(check) => check_one(doors, sender, &connection, key.add_to(check), timeout).await,
-        CheckRequest::Batch { checks } => check_batch(doors, sender, checks, timeout.deadline).await,
+        CheckRequest::One(check) => check_one(http_state, sender, &connection, key.add_to(check), timeout).await,
+        CheckRequest::Batch { checks } => check_batch(http_state, sender, checks, timeout.deadline).await,
         CheckRequest::Combined(_) if key.is_present() => {
             Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
         }
-        CheckRequest::Combined(bodies) => Ok(combined::check(doors, sender, bodies, timeout).await),
+        CheckRequest::Combined(bodies) => Ok(combined::check(http_state, sender, bodies, timeout).await),
     }
 }
 
 async fn check_one(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     connection: &Connection,
     check: CheckBody,
@@ -102,19 +103,24 @@ async fn check_one(
         return Ok(refuse(&denied, Callers::Clients));
     }
     if check.partial || check.id.is_some() || check.wait.is_some_and(|wait| wait.as_nanos() > 0) {
-        return holds::attempt(doors, sender, connection, check, None, timeout).await;
+        return holds::attempt(http_state, sender, connection, check, None, timeout).await;
     }
-    Ok(decide_one(doors, &bounded(check).map_err(bad_request)?, timeout.deadline).await)
+    Ok(decide_one(http_state, &bounded(check).map_err(bad_request)?, timeout.deadline).await)
 }
 
-async fn decide_one(doors: &Doors, request: &Request, deadline: Duration) -> Response<Body> {
-    match doors.callers.decide(request, deadline).await {
+async fn decide_one(http_state: &HttpState, request: &Request, deadline: Duration) -> Response<Body> {
+    match http_state.callers.decide(request, deadline).await {
         Ok(verdict) => respond(status_of(&verdict), request, &verdict, &Granted::default()),
-        Err(unavailable) => undecided(&unavailable, doors.node.rules().revision()),
+        Err(unavailable) => undecided(&unavailable, http_state.node.rules().revision()),
     }
 }
 
-async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>, deadline: Duration) -> HandlerResult {
+async fn check_batch(
+    http_state: &HttpState,
+    sender: &Sender,
+    checks: Vec<CheckBody>,
+    deadline: Duration,
+) -> HandlerResult {
     if let Err(denied) = checks.iter().try_for_each(|check| sender.check_domain(&check.domain)) {
         return Ok(refuse(&denied, Callers::Clients));
     }
@@ -131,17 +137,17 @@ async fn check_batch(doors: &Doors, sender: &Sender, checks: Vec<CheckBody>, dea
         }
         requests.push(bounded(check).map_err(|error| bad_request(format!("checks[{i}].{error}")))?);
     }
-    Ok(decide_batch(doors, &requests, deadline).await)
+    Ok(decide_batch(http_state, &requests, deadline).await)
 }
 
-async fn decide_batch(doors: &Doors, requests: &[Request], deadline: Duration) -> Response<Body> {
+async fn decide_batch(http_state: &HttpState, requests: &[Request], deadline: Duration) -> Response<Body> {
     let mut results = BatchResults::with_capacity(requests.len());
     let mut too_large = vec![];
     let write = |at: usize, decision: &Result<Verdict, Unavailable>| {
         results.add(at, |json| match decision {
             Ok(verdict) => write_answer(json.0, &requests[at], verdict, &Granted::default()),
             Err(Unavailable { on_unavailable: OnUnavailable::Allow, .. }) => {
-                json.value("", &allowed(doors.node.rules().revision()));
+                json.value("", &allowed(http_state.node.rules().revision()));
             }
             Err(Unavailable { reason, .. }) => json.value("", &ErrorBody::new(reason.code(), reason.to_string())),
         });
@@ -149,7 +155,7 @@ async fn decide_batch(doors: &Doors, requests: &[Request], deadline: Duration) -
             too_large.push(*reason);
         }
     };
-    doors.callers.decide_all(requests, deadline, write).await;
+    http_state.callers.decide_all(requests, deadline, write).await;
     match too_large.first() {
         // None of these was sent to the cluster.
         Some(reason) if too_large.len() == requests.len() => answer::unavailable(*reason),

@@ -12,7 +12,7 @@ use quorate_node_network::security::{GossipKeys, TlsSource};
 use quorate_node_replica::node::ClusterStatus;
 use tokio::sync::watch;
 
-use super::{Doors, SharedDoors, answer};
+use super::{HttpState, SharedHttpState, answer};
 
 /// The certificates and keys that the node has loaded.
 #[derive(Default)]
@@ -34,11 +34,11 @@ impl LoadedKeys {
 }
 
 /// `GET /v1/cluster`. On a node that has not joined a cluster, the cluster id and the list of members are empty.
-pub(super) async fn cluster(State(doors): SharedDoors) -> Response<Body> {
-    answer::json(StatusCode::OK, &to_answer(doors.node.survey().await, &doors))
+pub(super) async fn cluster(State(http_state): SharedHttpState) -> Response<Body> {
+    answer::json(StatusCode::OK, &to_answer(http_state.node.survey().await, &http_state))
 }
 
-fn to_answer(status: ClusterStatus, doors: &Doors) -> ClusterAnswer {
+fn to_answer(status: ClusterStatus, http_state: &HttpState) -> ClusterAnswer {
     let members = status.members.into_iter().map(|member| MemberAnswer {
         name: member.name,
         id: HexId(member.id),
@@ -69,9 +69,9 @@ fn to_answer(status: ClusterStatus, doors: &Doors) -> ClusterAnswer {
             waits: report.waits.into_iter().map(|(reason, message)| WaitAnswer { reason, message }).collect(),
         }),
         leases: status.leases,
-        keys: doors.keys.to_answer(),
+        keys: http_state.keys.to_answer(),
         date: status.date.map(|date| date.to_string()),
         clocks_agree: (status.date.is_some() || !status.clocks_agree).then_some(status.clocks_agree),
-        policy_reload_failed: doors.metrics.policy_reload().has_failed(),
+        policy_reload_failed: http_state.metrics.policy_reload().has_failed(),
     }
 }

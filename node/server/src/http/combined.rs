@@ -15,7 +15,7 @@ use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{CombinedCheck, TimeSlice};
 use quorate_node_replica::span::{Span, in_span};
 
-use super::Doors;
+use super::HttpState;
 use super::answer::{self, bad_request};
 use super::check_headers::Timeout;
 use super::check_json::{ANSWER_BYTES_USUAL, bounded, is_valid};
@@ -29,9 +29,14 @@ const CHECK_BYTES_USUAL: usize = 80;
 /// The response to a check with one limit.
 const RESPONSE_BYTES_USUAL: usize = 384;
 
-pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>, timeout: Timeout) -> Response<Body> {
+pub(super) async fn check(
+    http_state: &HttpState,
+    sender: &Sender,
+    bodies: Vec<Box<str>>,
+    timeout: Timeout,
+) -> Response<Body> {
     let since = Instant::now();
-    let rules = doors.node.rules();
+    let rules = http_state.node.rules();
     let mut slice = TimeSlice::<Tokio>::begin();
     let mut checks = Vec::with_capacity(bodies.len());
     let mut refusals = Vec::with_capacity(bodies.len());
@@ -41,7 +46,7 @@ pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>,
             slice.yield_if_over().await;
         }
     }
-    let results = doors.node.limiter().decide_combined(&checks, timeout.deadline);
+    let results = http_state.node.limiter().decide_combined(&checks, timeout.deadline);
     let mut results = checks.iter().zip(in_span(Span::step("admission"), results).await);
     let mut body = Vec::with_capacity(refusals.len() * RESPONSE_BYTES_USUAL);
     let mut json = JsonWriter(&mut body);
@@ -50,7 +55,7 @@ pub(super) async fn check(doors: &Doors, sender: &Sender, bodies: Vec<Box<str>>,
         let response = refusal.map(|refusal| *refusal).or_else(|| {
             let (CombinedCheck { request, is_partial, .. }, result) = results.next()?;
             let asked = Asked { request, is_partial: *is_partial, is_reservation: false, since };
-            Some(respond_to_attempt(doors, &asked, result?))
+            Some(respond_to_attempt(http_state, &asked, result?))
         });
         let written = json.0.len();
         match response {

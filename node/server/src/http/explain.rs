@@ -26,7 +26,7 @@ use super::check_json::{bounded, denied_by};
 use super::guard::{Callers, refuse};
 use super::masked_ids::unmask;
 use super::query::{BadEncoding, parameters};
-use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer};
+use super::{CHECK_BODY_BYTES_MAX, DECISION_DEADLINE, HttpState, SharedHttpState, answer};
 use crate::access::Sender;
 use crate::headers::whole_seconds;
 
@@ -77,43 +77,43 @@ impl Question {
 }
 
 /// `GET /v1/explain?client_id=a`: the entries are one descriptor, unless one of them names a [`binding`].
-pub(super) async fn explain_client(State(doors): SharedDoors, sender: Sender, uri: Uri) -> HandlerResult {
-    let question = Question::parse(uri.query(), doors.node.feature_level())?;
-    if let Some(answer) = binding::explain(&doors, &sender, &question).await {
+pub(super) async fn explain_client(State(http_state): SharedHttpState, sender: Sender, uri: Uri) -> HandlerResult {
+    let question = Question::parse(uri.query(), http_state.node.feature_level())?;
+    if let Some(answer) = binding::explain(&http_state, &sender, &question).await {
         return answer;
     }
     let domain = question.domain().to_owned();
     let Question { hits, costs, entries, .. } = question;
     let check = CheckBody { hits, costs, ..CheckBody::new(domain, vec![entries]) };
-    answer(&doors, &sender, check).await
+    answer(&http_state, &sender, check).await
 }
 
 /// `POST /v1/explain`, with the body of a single check.
 pub(super) async fn explain(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     BoundedBody(body): BoundedBody<CHECK_BODY_BYTES_MAX>,
 ) -> HandlerResult {
-    answer(&doors, &sender, parse_body(&body).map_err(bad_request)?).await
+    answer(&http_state, &sender, parse_body(&body).map_err(bad_request)?).await
 }
 
-async fn answer(doors: &Doors, sender: &Sender, check: CheckBody) -> HandlerResult {
+async fn answer(http_state: &HttpState, sender: &Sender, check: CheckBody) -> HandlerResult {
     if let Err(denied) = sender.check_domain(&check.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }
-    explain_request(doors, sender, bounded(check).map_err(bad_request)?, |_, _| ()).await
+    explain_request(http_state, sender, bounded(check).map_err(bad_request)?, |_, _| ()).await
 }
 
 /// `complete` adds to the answer. The sender's domain is checked already.
 async fn explain_request(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     mut request: Request,
     complete: impl FnOnce(&mut ExplainAnswer, &Rules),
 ) -> HandlerResult {
     let entries = request.descriptors.iter_mut().flat_map(|descriptor| &mut descriptor.entries);
-    unmask(doors, &request.domain, entries).map_err(bad_request)?;
-    Ok(match doors.node.limiter().check(&request, Consistency::Linearizable, DECISION_DEADLINE).await {
+    unmask(http_state, &request.domain, entries).map_err(bad_request)?;
+    Ok(match http_state.node.limiter().check(&request, Consistency::Linearizable, DECISION_DEADLINE).await {
         Ok(verdict) => {
             let mut explained = to_answer(&request, &verdict, sender);
             complete(&mut explained, verdict.rules());

@@ -6,15 +6,15 @@ use axum::http::{Response, StatusCode};
 use quorate_api::http::{HealthAnswer, ReadinessAnswer};
 
 use super::error_codes::HasCode as _;
-use super::{SharedDoors, answer};
+use super::{SharedHttpState, answer};
 
 /// `GET /health`: succeeds if the process responds. It also reports lost data and low disk space, but still succeeds,
 /// because a restart would not help.
-pub(super) async fn health(State(doors): SharedDoors) -> Response<Body> {
-    if let Some(loss) = doors.node.data_loss() {
+pub(super) async fn health(State(http_state): SharedHttpState) -> Response<Body> {
+    if let Some(loss) = http_state.node.data_loss() {
         return answer::json(StatusCode::OK, &HealthAnswer { status: "ok", warning: Some(loss.to_string()) });
     }
-    let disk = &doors.node.disk_space;
+    let disk = &http_state.node.disk_space;
     if disk.is_low() {
         let free = disk.free().unwrap_or(0);
         let reserve = disk.reserve();
@@ -24,8 +24,8 @@ pub(super) async fn health(State(doors): SharedDoors) -> Response<Body> {
     answer::raw(StatusCode::OK, r#"{"status":"ok"}"#)
 }
 
-pub(super) async fn ready(State(doors): SharedDoors) -> Response<Body> {
-    match doors.node.ready() {
+pub(super) async fn ready(State(http_state): SharedHttpState) -> Response<Body> {
+    match http_state.node.ready() {
         Ok(()) => answer::raw(StatusCode::OK, r#"{"status":"ready"}"#),
         Err(reason) => {
             let body =

@@ -28,7 +28,7 @@ use super::check_json::{self, Granted, bounded, status_of};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
-use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, older_members};
+use super::{BODY_BYTES_MAX, DECISION_DEADLINE, HttpState, SharedHttpState, answer, older_members};
 use crate::access::Sender;
 use crate::half_close::Connection;
 use crate::request_bounds::HITS_MAX;
@@ -37,7 +37,7 @@ use crate::request_bounds::HITS_MAX;
 const LISTED_MAX: usize = 100;
 const LISTED_CHARGES_MAX: usize = 10;
 
-pub(super) fn routes() -> Router<Arc<Doors>> {
+pub(super) fn routes() -> Router<Arc<HttpState>> {
     Router::new()
         .route("/v1/holds", post(reserve))
         .route("/v1/holds/{id}", get(find).delete(release))
@@ -46,9 +46,9 @@ pub(super) fn routes() -> Router<Arc<Doors>> {
 }
 
 /// `GET /v1/holds`: reservations in force, of the domains that the sender may use.
-pub(super) async fn list(State(doors): SharedDoors, sender: Sender) -> Response<Body> {
-    let rules = doors.node.rules();
-    let live = doors.node.limiter().live_reservations(LISTED_MAX).into_iter();
+pub(super) async fn list(State(http_state): SharedHttpState, sender: Sender) -> Response<Body> {
+    let rules = http_state.node.rules();
+    let live = http_state.node.limiter().live_reservations(LISTED_MAX).into_iter();
     let own = live.filter(|hold| sender.may_use(|domain| rules.is_id_in(domain, hold.id.0)));
     let holds = own.map(|hold| LiveHold {
         owner: hold.owner().map(ToOwned::to_owned),
@@ -64,7 +64,7 @@ pub(super) async fn list(State(doors): SharedDoors, sender: Sender) -> Response<
 }
 
 async fn reserve(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     connection: Connection,
     key: IdempotencyKey,
@@ -77,7 +77,9 @@ async fn reserve(
     if check.hits < 0 || (check.hits == 0 && check.costs.is_empty()) {
         return Err(bad_request(format!("hits: {} cannot be reserved; give 1 or more", check.hits)));
     }
-    Ok(doors.with_role(attempt(&doors, &sender, &connection, key.add_to(check), Some(options), Timeout::DEFAULT).await))
+    Ok(http_state.with_role(
+        attempt(&http_state, &sender, &connection, key.add_to(check), Some(options), Timeout::DEFAULT).await,
+    ))
 }
 
 /// The reservation for a request, within its bounds.
@@ -120,7 +122,7 @@ pub(super) fn request_key(
 
 /// Decides a check that has an id, waits, may be charged partly, or is a reservation.
 pub(super) async fn attempt(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     connection: &Connection,
     mut check: CheckBody,
@@ -128,7 +130,7 @@ pub(super) async fn attempt(
     timeout: Timeout,
 ) -> HandlerResult {
     let since = Instant::now();
-    let rules = doors.node.rules();
+    let rules = http_state.node.rules();
     let check_wait = bounded_wait(check.wait.take()).map_err(bad_request)?;
     let key = request_key(&rules, sender, &check, hold.as_ref()).map_err(bad_request)?;
     let is_partial = check.partial;
@@ -138,7 +140,7 @@ pub(super) async fn attempt(
     let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;
     let wait = reservation.as_ref().map_or(check_wait, |reservation| reservation.wait);
     let options = AttemptOptions { is_partial, key, reservation, is_patient };
-    let limiter = doors.node.limiter();
+    let limiter = http_state.node.limiter();
     let outcome = async {
         if check_wait.is_zero() {
             limiter.attempt(&request, options, timeout.deadline).await
@@ -154,11 +156,11 @@ pub(super) async fn attempt(
         Err(closed) => return Ok(closed.into_response()),
     };
     if !wait.is_zero() {
-        doors.metrics.waited(if is_reservation { "hold" } else { "check" }, since.elapsed());
+        http_state.metrics.waited(if is_reservation { "hold" } else { "check" }, since.elapsed());
     }
     // A client that has agreed to wait does not make the decision slow.
     let since = since + wait.min(since.elapsed());
-    Ok(respond_to_attempt(doors, &Asked { request: &request, is_partial, is_reservation, since }, outcome))
+    Ok(respond_to_attempt(http_state, &Asked { request: &request, is_partial, is_reservation, since }, outcome))
 }
 
 /// What the response to an attempt depends on, besides its outcome.
@@ -171,7 +173,7 @@ pub(super) struct Asked<'a> {
 }
 
 /// The response to an attempt. It also counts the decision.
-pub(super) fn respond_to_attempt(doors: &Doors, asked: &Asked<'_>, outcome: AttemptResult) -> Response<Body> {
+pub(super) fn respond_to_attempt(http_state: &HttpState, asked: &Asked<'_>, outcome: AttemptResult) -> Response<Body> {
     let Asked { request, is_partial, is_reservation, since } = *asked;
     let (verdict, hits, hold) = match outcome {
         Ok(Ok(AttemptVerdict { verdict, hits, reservation, .. })) => (verdict, hits, reservation),
@@ -185,9 +187,9 @@ pub(super) fn respond_to_attempt(doors: &Doors, asked: &Asked<'_>, outcome: Atte
                 // There is no reservation, so nothing can be settled.
                 answer::unavailable(unavailable.reason)
             } else {
-                check_json::undecided(&unavailable, doors.node.rules().revision())
+                check_json::undecided(&unavailable, http_state.node.rules().revision())
             };
-            doors.callers.count(since, &Err(unavailable));
+            http_state.callers.count(since, &Err(unavailable));
             return answer;
         }
     };
@@ -195,14 +197,14 @@ pub(super) fn respond_to_attempt(doors: &Doors, asked: &Asked<'_>, outcome: Atte
         .map(|(id, left)| HoldAnswer { id: format!("{:032x}", id.0), expires_in_seconds: own_seconds(nanos(left)) });
     let granted = Granted { hits: is_partial.then_some(hits), hold };
     let response = check_json::respond(status_of(&verdict), request, &verdict, &granted);
-    doors.callers.check_request(request, &verdict);
-    doors.callers.count(since, &Ok(verdict));
+    http_state.callers.check_request(request, &verdict);
+    http_state.callers.count(since, &Ok(verdict));
     response
 }
 
 /// Sends a command for the reservation with this id.
 async fn send(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     id: &str,
     command: impl FnOnce(ReservationId) -> ReservationCommand,
@@ -210,13 +212,13 @@ async fn send(
     let Some(hold) = u128::from_str_radix(id, 16).ok().filter(|_| id.len() == 32) else {
         return Err(bad_request(format!("{id:?} is not the id of a reservation; use hold.id of the response")));
     };
-    let rules = doors.node.rules();
+    let rules = http_state.node.rules();
     if !sender.may_use(|domain| rules.is_id_in(domain, hold)) {
         return Ok(respond(&ReservationOutcome::Unknown));
     }
     let command = command(ReservationId(hold));
     let is_settlement = matches!(command, ReservationCommand::Settle { .. } | ReservationCommand::SettleCosts { .. });
-    Ok(match doors.node.limiter().change_reservation(command, DECISION_DEADLINE).await {
+    Ok(match http_state.node.limiter().change_reservation(command, DECISION_DEADLINE).await {
         Ok(ReservationOutcome::OtherRequest) => answer::error(
             StatusCode::CONFLICT,
             ErrorCode::AlreadySettled,
@@ -230,7 +232,7 @@ async fn send(
         Ok(ReservationOutcome::SettledCosts(settled)) => {
             let mut shown = SettledAnswer::from(&*settled);
             shown.unused_costs.retain(|unit| !may_be_exempt(&rules, hold, unit));
-            doors.callers.note_unused_costs(&shown.unused_costs);
+            http_state.callers.note_unused_costs(&shown.unused_costs);
             answer::json(StatusCode::OK, &shown)
         }
         Ok(outcome) => respond(&outcome),
@@ -248,7 +250,7 @@ fn may_be_exempt(rules: &Rules, hold: u128, unit: &str) -> bool {
 }
 
 async fn settle(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(id): PathParts<String>,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
@@ -265,26 +267,30 @@ async fn settle(
         (Some(hits), costs) if costs.is_empty() => ReservationCommand::Settle { reservation, hits },
         (hits, costs) => ReservationCommand::SettleCosts { reservation, hits, costs },
     };
-    send(&doors, &sender, &id, command).await
+    send(&http_state, &sender, &id, command).await
 }
 
 async fn renew(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(id): PathParts<String>,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let RenewHoldBody { ttl } = parse_body(&body).map_err(bad_request)?;
     let ttl_ns = nanos(span("ttl", ttl, TTL).map_err(bad_request)?);
-    send(&doors, &sender, &id, |hold| ReservationCommand::Renew { reservation: hold, ttl_ns }).await
+    send(&http_state, &sender, &id, |hold| ReservationCommand::Renew { reservation: hold, ttl_ns }).await
 }
 
-async fn release(State(doors): SharedDoors, sender: Sender, PathParts(id): PathParts<String>) -> HandlerResult {
-    send(&doors, &sender, &id, ReservationCommand::Release).await
+async fn release(
+    State(http_state): SharedHttpState,
+    sender: Sender,
+    PathParts(id): PathParts<String>,
+) -> HandlerResult {
+    send(&http_state, &sender, &id, ReservationCommand::Release).await
 }
 
-async fn find(State(doors): SharedDoors, sender: Sender, PathParts(id): PathParts<String>) -> HandlerResult {
-    send(&doors, &sender, &id, ReservationCommand::Find).await
+async fn find(State(http_state): SharedHttpState, sender: Sender, PathParts(id): PathParts<String>) -> HandlerResult {
+    send(&http_state, &sender, &id, ReservationCommand::Find).await
 }
 
 pub(super) fn respond(outcome: &ReservationOutcome) -> Response<Body> {

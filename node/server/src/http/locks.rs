@@ -25,7 +25,7 @@ use serde::Serialize;
 use super::answer::{BoundedBody, HandlerResult, PathParts, bad_request};
 use super::guard::{Callers, refuse};
 use super::query::parameter;
-use super::{BODY_BYTES_MAX, Doors, SharedDoors, answer};
+use super::{BODY_BYTES_MAX, HttpState, SharedHttpState, answer};
 use crate::access::Sender;
 use crate::half_close::Connection;
 use crate::request_bounds::DOMAIN_BYTES_MAX;
@@ -40,7 +40,7 @@ const DELAY_MAX: StdDuration = StdDuration::from_mins(1);
 /// Clients lose this part of a lock's time, because clocks differ in speed.
 const DRIFT: u64 = 100;
 
-pub(super) fn routes() -> Router<Arc<Doors>> {
+pub(super) fn routes() -> Router<Arc<HttpState>> {
     Router::new()
         .route("/v1/locks", get(list))
         .route("/v1/locks/{name}", post(acquire).put(renew).delete(release).get(find))
@@ -113,7 +113,7 @@ fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<T, String> {
 }
 
 async fn acquire(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     connection: Connection,
     sender: Sender,
     PathParts(name): PathParts<String>,
@@ -123,9 +123,9 @@ async fn acquire(
     let domain = domain!(&body.domain, sender);
     let (acquire, wait) = to_acquire(&domain, &name, &body).map_err(bad_request)?;
     let since = Instant::now();
-    let outcome = connection.wait_for(wait, doors.node.limiter().acquire_lock(acquire, wait)).await;
+    let outcome = connection.wait_for(wait, http_state.node.limiter().acquire_lock(acquire, wait)).await;
     if !wait.is_zero() {
-        doors.metrics.waited("lock", since.elapsed());
+        http_state.metrics.waited("lock", since.elapsed());
     }
     Ok(outcome.map_or_else(IntoResponse::into_response, respond))
 }
@@ -153,7 +153,7 @@ fn to_acquire(domain: &Domain, name: &str, body: &AcquireBody) -> Result<(Acquir
 }
 
 async fn renew(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(name): PathParts<String>,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
@@ -165,11 +165,11 @@ async fn renew(
         let owner = text("owner", &body.owner, NAME_BYTES_MAX)?;
         Ok(LockCommand::Renew { lock: domain.lock(&name)?, owner, token: body.token, ttl_ns })
     };
-    Ok(respond(doors.node.limiter().change_lock(command().map_err(bad_request)?).await))
+    Ok(respond(http_state.node.limiter().change_lock(command().map_err(bad_request)?).await))
 }
 
 async fn release(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(name): PathParts<String>,
     RawQuery(raw): RawQuery,
@@ -181,11 +181,11 @@ async fn release(
         let token = number("token", &query(raw, "token", "")?)?;
         Ok(LockCommand::Release { lock: domain.lock(&name)?, owner, token })
     };
-    Ok(respond(doors.node.limiter().change_lock(command().map_err(bad_request)?).await))
+    Ok(respond(http_state.node.limiter().change_lock(command().map_err(bad_request)?).await))
 }
 
 async fn find(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(name): PathParts<String>,
     RawQuery(raw): RawQuery,
@@ -196,17 +196,17 @@ async fn find(
     let wait = query(raw, "wait", "0s").map_err(bad_request)?.parse().map_err(bad_request)?;
     let wait = span("wait", wait, (StdDuration::ZERO, WAIT_MAX)).map_err(bad_request)?;
     let token = number("token", &query(raw, "token", "0").map_err(bad_request)?).map_err(bad_request)?;
-    let found = doors.node.limiter().await_change(lock, token, wait).await;
+    let found = http_state.node.limiter().await_change(lock, token, wait).await;
     Ok(match found {
         Ok(status) => ok(&to_answer(&domain.0, status)),
         Err(unavailable) => answer::unavailable(unavailable.reason),
     })
 }
 
-async fn list(State(doors): SharedDoors, sender: Sender, RawQuery(raw): RawQuery) -> HandlerResult {
+async fn list(State(http_state): SharedHttpState, sender: Sender, RawQuery(raw): RawQuery) -> HandlerResult {
     let raw = raw.as_deref();
     match &*query(raw, "allDomains", "false").map_err(bad_request)? {
-        "true" => return list_all_domains(&doors, &sender, raw).map(|locks| ok(&locks)).map_err(bad_request),
+        "true" => return list_all_domains(&http_state, &sender, raw).map(|locks| ok(&locks)).map_err(bad_request),
         "false" => {}
         other => return Err(bad_request(format!("allDomains: {other:?} is not valid; use true or false"))),
     }
@@ -216,7 +216,7 @@ async fn list(State(doors): SharedDoors, sender: Sender, RawQuery(raw): RawQuery
         let [prefix, after] = [query(raw, "prefix", "")?, query(raw, "after", "")?].map(|text| text.as_ref().into());
         Ok(LockQuery::List { domain: Arc::clone(&domain), prefix, after, max })
     };
-    Ok(match doors.node.limiter().query_locks(list().map_err(bad_request)?).await {
+    Ok(match http_state.node.limiter().query_locks(list().map_err(bad_request)?).await {
         Ok(LockOutcome::Locks(locks)) => {
             ok(&LocksAnswer { locks: locks.into_iter().map(|lock| to_answer(&domain, lock)).collect() })
         }
@@ -226,7 +226,7 @@ async fn list(State(doors): SharedDoors, sender: Sender, RawQuery(raw): RawQuery
 
 /// The locks of all domains that the sender may use. The leader answers only about one domain, so this node reads its own
 /// state.
-fn list_all_domains(doors: &Doors, sender: &Sender, raw: Option<&str>) -> Result<LocksAnswer, String> {
+fn list_all_domains(http_state: &HttpState, sender: &Sender, raw: Option<&str>) -> Result<LocksAnswer, String> {
     for name in ["domain", "after"] {
         if !query(raw, name, "")?.is_empty() {
             return Err(format!("{name}: is only valid within one domain; leave out allDomains"));
@@ -235,7 +235,7 @@ fn list_all_domains(doors: &Doors, sender: &Sender, raw: Option<&str>) -> Result
     let prefix = query(raw, "prefix", "")?;
     let is_wanted =
         |lock: &LockName| lock.name.starts_with(&*prefix) && sender.may_use(|domain| *domain == *lock.domain);
-    let held = doors.node.limiter().held_locks(is_wanted, listed_max(raw)? as usize);
+    let held = http_state.node.limiter().held_locks(is_wanted, listed_max(raw)? as usize);
     Ok(LocksAnswer { locks: held.into_iter().map(|(domain, lock)| to_answer(&domain, lock)).collect() })
 }
 
@@ -249,7 +249,7 @@ fn listed_max(raw: Option<&str>) -> Result<u32, String> {
 }
 
 async fn renew_owner(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(owner): PathParts<String>,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
@@ -258,7 +258,7 @@ async fn renew_owner(
     let domain = domain!(&body.domain, sender).0;
     let owner = text("owner", &owner, NAME_BYTES_MAX).map_err(bad_request)?;
     let ttl_ns = nanos(span("ttl", body.ttl, TTL).map_err(bad_request)?);
-    let limiter = doors.node.limiter();
+    let limiter = http_state.node.limiter();
     let renew = LockCommand::RenewOwner { domain: Arc::clone(&domain), owner: Arc::clone(&owner), ttl_ns };
     let mut outcome = limiter.change_lock(renew).await;
     if let Ok(LockOutcome::Owner(OwnerStatus { lost: 1.., lost_names, .. })) = &mut outcome
@@ -281,14 +281,14 @@ async fn renew_owner(
 }
 
 async fn find_owner(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(owner): PathParts<String>,
     RawQuery(raw): RawQuery,
 ) -> HandlerResult {
     let domain = domain!(&query(raw.as_deref(), "domain", DEFAULT_DOMAIN).map_err(bad_request)?, sender).0;
     let owner = text("owner", &owner, NAME_BYTES_MAX).map_err(bad_request)?;
-    let found = doors.node.limiter().query_locks(LockQuery::FindOwner { domain, owner: Arc::clone(&owner) }).await;
+    let found = http_state.node.limiter().query_locks(LockQuery::FindOwner { domain, owner: Arc::clone(&owner) }).await;
     Ok(match found {
         Ok(LockOutcome::Owner(status)) => {
             let texts = |names: &[Arc<str>]| names.iter().map(ToString::to_string).collect();
@@ -307,14 +307,14 @@ async fn find_owner(
 }
 
 async fn release_owner(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts(owner): PathParts<String>,
     RawQuery(raw): RawQuery,
 ) -> HandlerResult {
     let domain = domain!(&query(raw.as_deref(), "domain", DEFAULT_DOMAIN).map_err(bad_request)?, sender).0;
     let owner = text("owner", &owner, NAME_BYTES_MAX).map_err(bad_request)?;
-    Ok(match doors.node.limiter().change_lock(LockCommand::ReleaseOwner { domain, owner }).await {
+    Ok(match http_state.node.limiter().change_lock(LockCommand::ReleaseOwner { domain, owner }).await {
         Ok(LockOutcome::Owner(status)) => ok(&ReleasedOwnerAnswer { released: status.held }),
         outcome => respond(outcome),
     })

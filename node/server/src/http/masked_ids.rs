@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_limits::{AccountKeys, AccountPeriod, Adjustment};
 use quorate_node_replica::built_in_policies::{BUCKET_DOMAIN, masked_ids, shown_value};
 
-use super::Doors;
+use super::HttpState;
 
 /// A period of a policy in this domain, as readers may see it.
 pub(super) fn mask(domain: &str, mut period: AccountPeriod) -> AccountPeriod {
@@ -36,11 +36,11 @@ fn masked_client(domain: &str, client: &[(String, String)]) -> Arc<[(String, Str
 
 /// Replaces masked ids by the real ones.
 pub(super) fn unmask<'a, Text: AsRef<str> + From<String> + 'a>(
-    doors: &Doors,
+    http_state: &HttpState,
     domain: &str,
     entries: impl IntoIterator<Item = &'a mut (Text, Text)>,
 ) -> Result<(), String> {
-    let buckets = LazyCell::new(|| doors.node.limiter().buckets());
+    let buckets = LazyCell::new(|| http_state.node.limiter().buckets());
     for (key, text) in entries {
         let key = key.as_ref();
         let value = text.as_ref();

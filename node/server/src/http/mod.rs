@@ -1,4 +1,4 @@
-//! The HTTP APIs, with a file for each concern. [`Doors`] is the state that all of them share.
+//! The HTTP APIs, with a file for each concern. [`HttpState`] is the state that all of them share.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -117,10 +117,10 @@ const _: () = assert!(
         <= CHECK_BODY_BYTES_MAX
 );
 
-type SharedDoors = State<Arc<Doors>>;
+type SharedHttpState = State<Arc<HttpState>>;
 
 /// The state that all routes share.
-pub struct Doors {
+pub struct HttpState {
     node: Arc<Node<Tokio>>,
     metrics: Arc<Metrics>,
     /// The callers of the simple API and of `/v1/check`.
@@ -139,12 +139,12 @@ pub struct Doors {
     scrapes: Scrapes,
     /// The last answer about the use of all policies.
     recent_usage: tokio::sync::Mutex<Option<(Instant, Arc<ClusterUsage>)>>,
-    settings: DoorSettings,
+    settings: HttpSettings,
     keys: LoadedKeys,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DoorSettings {
+pub struct HttpSettings {
     /// Whether the data port resets any policy. Otherwise it resets only those with `blockFor`, at `/v1/reset`.
     pub rate_reset: bool,
     /// Whether the page at `/ui` is served.
@@ -153,14 +153,14 @@ pub struct DoorSettings {
     pub authorize: DescriptorTemplate,
 }
 
-impl Default for DoorSettings {
+impl Default for HttpSettings {
     fn default() -> Self {
         Self { rate_reset: true, ui: true, authorize: DescriptorTemplate::default() }
     }
 }
 
-impl Doors {
-    pub fn new(node: Arc<Node<Tokio>>, metrics: Arc<Metrics>, settings: DoorSettings, keys: LoadedKeys) -> Arc<Self> {
+impl HttpState {
+    pub fn new(node: Arc<Node<Tokio>>, metrics: Arc<Metrics>, settings: HttpSettings, keys: LoadedKeys) -> Arc<Self> {
         node.report_decision_times(metrics.seconds.clone());
         let caller = |api| Caller::of(api, &node, &metrics);
         Arc::new(Self {
@@ -297,12 +297,12 @@ impl Doors {
 }
 
 /// The routes that need no credentials.
-fn open_routes() -> Router<Arc<Doors>> {
+fn open_routes() -> Router<Arc<HttpState>> {
     probe_routes().route("/openapi.json", get(|| async { answer::raw(StatusCode::OK, include_str!("openapi.json")) }))
 }
 
 /// The routes that report the state of the cluster and the policies.
-fn state_routes() -> Router<Arc<Doors>> {
+fn state_routes() -> Router<Arc<HttpState>> {
     Router::new()
         .route("/v1/policies", get(policies::list))
         .route("/v1/policies/{namespace}/{name}", get(policies::get))
@@ -315,17 +315,17 @@ fn state_routes() -> Router<Arc<Doors>> {
 }
 
 /// The handlers show a token with domains nothing of other domains.
-fn explain_routes(access: &Access) -> Router<Arc<Doors>> {
+fn explain_routes(access: &Access) -> Router<Arc<HttpState>> {
     let routes = Router::new().route("/v1/explain", get(explain::explain_client).post(explain::explain));
     guard(access, Role::Read, Callers::Clients, routes)
 }
 
 /// The routes that report what clients have used. A token with domains reads only accounts and events.
-fn use_routes(access: &Access) -> Router<Arc<Doors>> {
+fn use_routes(access: &Access) -> Router<Arc<HttpState>> {
     let estimates = guard(access, Role::Read, Callers::ReadersOfAll, usage::routes());
     estimates.merge(guard(access, Role::Read, Callers::Clients, accounts::read_routes()))
 }
 
-fn probe_routes() -> Router<Arc<Doors>> {
+fn probe_routes() -> Router<Arc<HttpState>> {
     Router::new().route("/health", get(health::health)).route("/ready", get(health::ready))
 }

@@ -8,11 +8,11 @@ use quorate_api::http::{ErrorCode, PolicyList, PolicyView, policy_ref};
 use quorate_limits::{Owner, Policy, PolicyName, Rules};
 
 use super::answer::PathParts;
-use super::{SharedDoors, answer};
+use super::{SharedHttpState, answer};
 
 /// `GET /v1/policies`, ordered by name.
-pub(super) async fn list(State(doors): SharedDoors) -> Response<Body> {
-    doors.policy_list.respond(&doors, "policies", render).await
+pub(super) async fn list(State(http_state): SharedHttpState) -> Response<Body> {
+    http_state.policy_list.respond(&http_state, "policies", render).await
 }
 
 fn render(rules: &Rules) -> serde_json::Result<Vec<u8>> {
@@ -23,11 +23,11 @@ fn render(rules: &Rules) -> serde_json::Result<Vec<u8>> {
 }
 
 pub(super) async fn get(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
     let name = PolicyName { namespace, name };
-    if let Some((_, owner, revision, policy)) = doors.node.rules().find(&name) {
+    if let Some((_, owner, revision, policy)) = http_state.node.rules().find(&name) {
         return answer::json(StatusCode::OK, &view(owner, revision, policy));
     }
     unknown(&name)

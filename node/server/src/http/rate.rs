@@ -13,7 +13,7 @@ use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
 use super::reset::limit_refs;
-use super::{DECISION_DEADLINE, Doors, SharedDoors};
+use super::{DECISION_DEADLINE, HttpState, SharedHttpState};
 use crate::access::Sender;
 use crate::headers;
 use crate::request_bounds::check_domain;
@@ -23,51 +23,51 @@ const TRUE: &str = r#"{"result":true}"#;
 const FALSE: &str = r#"{"result":false}"#;
 
 /// `POST /rate/increment?client_id=`, with `deny_status` for gateways that decide by the status.
-pub(super) async fn increment(State(doors): SharedDoors, sender: Sender, uri: Uri) -> Response<Body> {
-    decide(&doors, sender, &uri).await
+pub(super) async fn increment(State(http_state): SharedHttpState, sender: Sender, uri: Uri) -> Response<Body> {
+    decide(&http_state, sender, &uri).await
 }
 
-pub(super) async fn decide(doors: &Doors, sender: Sender, uri: &Uri) -> Response<Body> {
-    let (request, deny_status) = match (request(doors, &sender, uri), deny_status(uri)) {
+pub(super) async fn decide(http_state: &HttpState, sender: Sender, uri: &Uri) -> Response<Body> {
+    let (request, deny_status) = match (request(http_state, &sender, uri), deny_status(uri)) {
         (Ok(request), Ok(status)) => (request, status),
         (Err(refusal), _) => return *refusal,
         (_, Err(error)) => return refused(&error),
     };
-    match doors.callers.decide(&request, DECISION_DEADLINE).await {
+    match http_state.callers.decide(&request, DECISION_DEADLINE).await {
         Ok(verdict) => wrong_domain(verdict.rules(), &request).unwrap_or_else(|| decided(&verdict, deny_status)),
         Err(unavailable) => undecided(&unavailable, TRUE),
     }
 }
 
 /// `GET /rate/check?client_id=`. `consistency=local` reads only the state of this node.
-pub(super) async fn check(State(doors): SharedDoors, sender: Sender, uri: Uri) -> Response<Body> {
-    let (mut request, consistency) = match (request(&doors, &sender, &uri), consistency(&uri)) {
+pub(super) async fn check(State(http_state): SharedHttpState, sender: Sender, uri: Uri) -> Response<Body> {
+    let (mut request, consistency) = match (request(&http_state, &sender, &uri), consistency(&uri)) {
         (Ok(request), Ok(consistency)) => (request, consistency),
         (Err(refusal), _) => return *refusal,
         (_, Err(error)) => return refused(&error),
     };
     request.hits = 0;
-    match doors.node.limiter().check(&request, consistency, DECISION_DEADLINE).await {
+    match http_state.node.limiter().check(&request, consistency, DECISION_DEADLINE).await {
         Ok(verdict) => wrong_domain(verdict.rules(), &request).unwrap_or_else(|| checked(&verdict)),
         Err(unavailable) => undecided(&unavailable, r#"{"remaining_quota":null,"result":true}"#),
     }
 }
 
-pub(super) async fn reset(State(doors): SharedDoors, sender: Sender, uri: Uri) -> Response<Body> {
-    let request = match request(&doors, &sender, &uri) {
+pub(super) async fn reset(State(http_state): SharedHttpState, sender: Sender, uri: Uri) -> Response<Body> {
+    let request = match request(&http_state, &sender, &uri) {
         Ok(request) => request,
         Err(refusal) => return *refusal,
     };
-    match doors.node.limiter().reset(&request, DECISION_DEADLINE).await {
-        Ok(limits) => wrong_domain(&doors.node.rules(), &request).unwrap_or_else(|| was_reset(limits)),
+    match http_state.node.limiter().reset(&request, DECISION_DEADLINE).await {
+        Ok(limits) => wrong_domain(&http_state.node.rules(), &request).unwrap_or_else(|| was_reset(limits)),
         // Policies do not apply here: no `onUnavailable` can say whether the reset happened.
         Err(unavailable) => unavailable_answer(&unavailable),
     }
 }
 
 /// A request for the client and the domain in the query, if the sender may use that domain.
-fn request(doors: &Doors, sender: &Sender, uri: &Uri) -> Result<Request, Box<Response<Body>>> {
-    let named = domain(uri).transpose().filter(|_| doors.node.feature_level().rate_api_has_domains());
+fn request(http_state: &HttpState, sender: &Sender, uri: &Uri) -> Result<Request, Box<Response<Body>>> {
+    let named = domain(uri).transpose().filter(|_| http_state.node.feature_level().rate_api_has_domains());
     let named = named.transpose().map_err(|error| refused(&error))?;
     sender.check_domain(named.as_deref().unwrap_or(DEFAULT_DOMAIN)).map_err(|it| refuse(&it, Callers::Clients))?;
     let mut request = client(uri).map_err(|error| refused(&error))?;

@@ -9,7 +9,7 @@ use quorate_limits::Rules;
 use serde::ser::Error as _;
 use tokio::sync::Mutex;
 
-use super::{Doors, answer};
+use super::{HttpState, answer};
 
 /// A longer list is kept only while it is being sent.
 const KEPT_BYTES_MAX: usize = 4 << 20;
@@ -38,12 +38,12 @@ impl RenderedList {
     /// `render` must give the same list for the same revision.
     pub async fn respond(
         &self,
-        doors: &Doors,
+        http_state: &HttpState,
         what: &str,
         render: fn(&Rules) -> serde_json::Result<Vec<u8>>,
     ) -> Response<Body> {
         let mut rendered = Arc::clone(&self.0).lock_owned().await;
-        let rules = doors.node.rules();
+        let rules = http_state.node.rules();
         let known = rendered.list.upgrade().filter(|_| rendered.revision == rules.revision());
         let list = match known {
             Some(list) => Ok(list),

@@ -15,21 +15,21 @@ use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::json_writer::JsonWriter;
 use super::locks::{ID_BYTES_MAX, text};
-use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, answer, holds};
+use super::{BODY_BYTES_MAX, DECISION_DEADLINE, HttpState, SharedHttpState, answer, holds};
 use crate::access::Sender;
 use crate::caller::missing_keys;
 use crate::headers;
 
 pub(super) async fn report(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     key: IdempotencyKey,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> Response<Body> {
-    doors.with_role(charge(&doors, &sender, key, &body).await)
+    http_state.with_role(charge(&http_state, &sender, key, &body).await)
 }
 
-async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
+async fn charge(http_state: &HttpState, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
     let since = Instant::now();
     let body = parse_body::<ReportBody>(body).map_err(bad_request)?;
     let time = body.time.as_deref().map(parse_time).transpose().map_err(bad_request)?;
@@ -41,24 +41,24 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
         return Err(bad_request(format!("hits: {} cannot be reported; give 0 or more", check.hits)));
     }
     let id = check.id.as_ref().map(|id| text("id", id, ID_BYTES_MAX)).transpose().map_err(bad_request)?;
-    let keys = id.map(|id| request_keys(doors, sender, &id, &check, time)).unwrap_or_default();
+    let keys = id.map(|id| request_keys(http_state, sender, &id, &check, time)).unwrap_or_default();
     let mut request = bounded(check).map_err(bad_request)?;
     request.descriptors.iter_mut().for_each(|descriptor| (descriptor.is_report, descriptor.time) = (true, time));
-    let mut reported = doors.node.limiter().report(&request, keys.first().copied(), DECISION_DEADLINE).await;
+    let mut reported = http_state.node.limiter().report(&request, keys.first().copied(), DECISION_DEADLINE).await;
     if let (Ok(Err(ReservationOutcome::OtherRequest)), Some(other)) = (&reported, keys.get(1)) {
-        reported = doors.node.limiter().report(&request, Some(*other), DECISION_DEADLINE).await;
+        reported = http_state.node.limiter().report(&request, Some(*other), DECISION_DEADLINE).await;
     }
     Ok(match reported {
         Ok(Ok(report)) => {
-            doors.callers.check_request(&request, &report.verdict);
+            http_state.callers.check_request(&request, &report.verdict);
             let reason = if report.is_repeated {
-                doors.metrics.repeated_reports.inc();
+                http_state.metrics.repeated_reports.inc();
                 None
             } else {
-                doors.callers.check_report(&request, &report.verdict)
+                http_state.callers.check_report(&request, &report.verdict)
             };
             let response = respond(&request, &report, reason);
-            doors.callers.count(since, &Ok(report.verdict));
+            http_state.callers.count(since, &Ok(report.verdict));
             response
         }
         Ok(Err(ReservationOutcome::Full { .. })) if time.is_some() => {
@@ -68,12 +68,12 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
         }
         Ok(Err(outcome)) => holds::respond(&outcome),
         Err(Unavailable { reason: reason @ UnavailableReason::PlanForgotten(_), .. }) => {
-            doors.callers.count_forgotten_plan();
+            http_state.callers.count_forgotten_plan();
             answer::unavailable(reason)
         }
         Err(unavailable) => {
             let response = answer::unavailable(unavailable.reason);
-            doors.callers.count(since, &Err(unavailable));
+            http_state.callers.count(since, &Err(unavailable));
             response
         }
     })
@@ -85,7 +85,7 @@ async fn charge(doors: &Doors, sender: &Sender, key: IdempotencyKey, body: &[u8]
 /// The feature level must not choose between them. Nodes learn of a raise at different times, and after 60 s another key is
 /// billed again.
 fn request_keys(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     id: &str,
     report: &CheckBody,
@@ -93,7 +93,7 @@ fn request_keys(
 ) -> Vec<RequestKey> {
     // Reports have ids of their own, so that one can have the id of the check before it. No token has this name.
     let sender = format!("{}\0report", sender.name());
-    let rules = doors.node.rules();
+    let rules = http_state.node.rules();
     let key = |body: &CheckBody| {
         let mut content = serde_json::to_vec(body).unwrap_or_default();
         content.extend(time.iter().flat_map(|time| time.seconds().to_le_bytes()));

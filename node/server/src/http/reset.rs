@@ -14,7 +14,7 @@ use super::audit::Audited;
 use super::check_json::bounded;
 use super::guard::{Callers, refuse};
 use super::masked_ids::unmask;
-use super::{BODY_BYTES_MAX, DECISION_DEADLINE, Doors, SharedDoors, admin_requests, answer};
+use super::{BODY_BYTES_MAX, DECISION_DEADLINE, HttpState, SharedHttpState, admin_requests, answer};
 use crate::access::Sender;
 
 /// Thousands of policies may match one request.
@@ -24,7 +24,7 @@ const POLICY_BYTES_MAX: usize = 2 * 253 + 1;
 
 /// On the data port. It is not audited, because applications call it after every login.
 pub(super) async fn for_client(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
@@ -33,18 +33,18 @@ pub(super) async fn for_client(
     if let Err(denied) = sender.check_domain(&reset.request.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }
-    Ok(reset.apply(&doors, !doors.settings.rate_reset).await)
+    Ok(reset.apply(&http_state, !http_state.settings.rate_reset).await)
 }
 
 /// On the admin port. No token with the role `policy` has domains.
 pub(super) async fn for_admin(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let mut reset = Reset::parse(&body)?;
     let entries = reset.request.descriptors.iter_mut().flat_map(|descriptor| &mut descriptor.entries);
-    unmask(&doors, &reset.request.domain, entries).map_err(bad_request)?;
-    let mut response = reset.apply(&doors, false).await;
+    unmask(&http_state, &reset.request.domain, entries).map_err(bad_request)?;
+    let mut response = reset.apply(&http_state, false).await;
     response.extensions_mut().insert(reset.audited());
     Ok(response)
 }
@@ -65,11 +65,11 @@ impl Reset {
         Ok(Self { request: bounded(CheckBody::new(domain, descriptors)).map_err(bad_request)?, policy })
     }
 
-    async fn apply(&self, doors: &Doors, needs_lockout: bool) -> Response<Body> {
+    async fn apply(&self, http_state: &HttpState, needs_lockout: bool) -> Response<Body> {
         let parts = self.policy.split_once('/');
         let name = parts.map(|(namespace, name)| PolicyName { namespace: namespace.to_owned(), name: name.to_owned() });
         let selector = PolicySelector { name: name.as_ref(), needs_lockout };
-        match doors.node.limiter().reset_policy(&self.request, selector, DECISION_DEADLINE).await {
+        match http_state.node.limiter().reset_policy(&self.request, selector, DECISION_DEADLINE).await {
             Ok(Ok(ResetLimits { reset, skipped })) => {
                 answer::json(StatusCode::OK, &ResetAnswer { reset: limit_refs(reset), skipped: limit_refs(skipped) })
             }

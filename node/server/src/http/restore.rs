@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 
 use super::answer::{BadRequest, BoundedBody, HandlerResult, bad_request};
 use super::error_codes::HasCode as _;
-use super::{Doors, SharedDoors, answer, query};
+use super::{HttpState, SharedHttpState, answer, query};
 
 /// After this long without a piece, the memory of an unfinished upload is freed.
 const SILENCE_MAX: Duration = Duration::from_mins(2);
@@ -35,7 +35,7 @@ struct Pieces {
 }
 
 pub(super) async fn restore(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     RawQuery(query): RawQuery,
     BoundedBody(piece): BoundedBody<SET_BYTES_MAX>,
 ) -> HandlerResult {
@@ -49,28 +49,28 @@ pub(super) async fn restore(
     let offset: u64 = parameter(query, "offset")?.unwrap_or(0);
     let has_more: bool = parameter(query, "more")?.unwrap_or(false);
 
-    let mut upload = doors.upload.0.lock().await;
+    let mut upload = http_state.upload.0.lock().await;
     let continued = upload.reader.take().filter(|reader| reader.bytes() == offset);
     let Some(mut reader) = continued.or_else(|| (offset == 0).then(Reader::with_state)) else {
         let text = format!("this node has not received the {offset} bytes before this piece; repeat the restore");
         return Ok(answer::error(StatusCode::CONFLICT, ErrorCode::Incomplete, text));
     };
     long_work(|| reader.push(&piece)).map_err(invalid)?;
-    if let Some(cluster) = reader.header().map(Header::id).and_then(|backup| doors.node.restored_from(backup)) {
+    if let Some(cluster) = reader.header().map(Header::id).and_then(|backup| http_state.node.restored_from(backup)) {
         return Ok(restored(cluster, None));
     }
-    if let Err(reason) = doors.node.identity().check_unused() {
+    if let Err(reason) = http_state.node.identity().check_unused() {
         return Ok(answer::error(StatusCode::CONFLICT, ErrorCode::AlreadyInCluster, reason.to_string()));
     }
     if has_more {
         *upload = Pieces { reader: Some(reader), count: upload.count + 1 };
-        tokio::spawn(drop_if_abandoned(Arc::clone(&doors), upload.count));
+        tokio::spawn(drop_if_abandoned(Arc::clone(&http_state), upload.count));
         return Ok(answer::json(StatusCode::ACCEPTED, &RestoreAnswer::default()));
     }
     let (summary, state) = long_work(|| reader.finish()).map_err(invalid)?;
     let restore = || backup_file::restore(&summary.header, state, members, pause, Date(Tokio::wall_clock()));
     let Restored { state, pause_seconds } = long_work(restore).map_err(bad_request)?;
-    Ok(match Box::pin(doors.node.restore(state)).await {
+    Ok(match Box::pin(http_state.node.restore(state)).await {
         Ok(cluster) => restored(cluster, Some(pause_seconds)),
         Err(error @ RestoreError::Refused(_)) => answer::error(StatusCode::CONFLICT, error.code(), error.to_string()),
         Err(error @ RestoreError::NotWritten { is_full: true, .. }) => {
@@ -80,9 +80,9 @@ pub(super) async fn restore(
     })
 }
 
-async fn drop_if_abandoned(doors: Arc<Doors>, count: u64) {
+async fn drop_if_abandoned(http_state: Arc<HttpState>, count: u64) {
     tokio::time::sleep(SILENCE_MAX).await;
-    let mut upload = doors.upload.0.lock().await;
+    let mut upload = http_state.upload.0.lock().await;
     if upload.count == count {
         upload.reader = None;
     }

@@ -14,7 +14,7 @@ use prometheus::TEXT_FORMAT;
 use quorate_api::http::ErrorCode;
 use tokio::sync::Mutex;
 
-use super::{Doors, SharedDoors, answer};
+use super::{HttpState, SharedHttpState, answer};
 
 #[derive(Default)]
 pub(super) struct Scrapes {
@@ -50,23 +50,24 @@ impl LastScrape {
 }
 
 /// `GET /metrics` on the data port.
-pub(super) async fn metrics(State(doors): SharedDoors) -> Response<Body> {
-    encode(doors.scrapes.with_clients.clone(), doors, true).await
+pub(super) async fn metrics(State(http_state): SharedHttpState) -> Response<Body> {
+    encode(http_state.scrapes.with_clients.clone(), http_state, true).await
 }
 
 /// `GET /metrics` on the health port, which needs no credentials.
-pub(super) async fn metrics_without_clients(State(doors): SharedDoors) -> Response<Body> {
-    encode(doors.scrapes.without_clients.clone(), doors, false).await
+pub(super) async fn metrics_without_clients(State(http_state): SharedHttpState) -> Response<Body> {
+    encode(http_state.scrapes.without_clients.clone(), http_state, false).await
 }
 
-async fn encode(last: LastScrape, doors: Arc<Doors>, names_clients: bool) -> Response<Body> {
-    let text = last.next(move || doors.metrics.text(&doors.node.figures(), names_clients)).await;
+async fn encode(last: LastScrape, http_state: Arc<HttpState>, names_clients: bool) -> Response<Body> {
+    let text = last.next(move || http_state.metrics.text(&http_state.node.figures(), names_clients)).await;
     text.map_or_else(|error| failed(&error), |text| ([(CONTENT_TYPE, TEXT_FORMAT)], text).into_response())
 }
 
 /// `GET /v1/denied`: how many requests each policy denied on this node since its start.
-pub(super) async fn denied(State(doors): SharedDoors) -> Response<Body> {
-    let json = doors.scrapes.denied.clone().next(move || serde_json::to_string(&doors.metrics.denied())).await;
+pub(super) async fn denied(State(http_state): SharedHttpState) -> Response<Body> {
+    let json =
+        http_state.scrapes.denied.clone().next(move || serde_json::to_string(&http_state.metrics.denied())).await;
     json.map_or_else(|error| failed(&error), |json| answer::raw(StatusCode::OK, json))
 }
 

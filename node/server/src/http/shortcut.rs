@@ -14,17 +14,17 @@ use quorate_node_network::security::Role;
 use super::answer::{BoundedBody, read};
 use super::check_headers::CheckHeaders;
 use super::guard::Callers;
-use super::{CHECK_BODY_BYTES_MAX, Doors, authorize, check, rate};
+use super::{CHECK_BODY_BYTES_MAX, HttpState, authorize, check, rate};
 use crate::access::{Access, Origin, Sender};
 use crate::half_close::SharedStream;
 
 /// The data port's shortcut. Empty for other ports.
 #[derive(Clone, Default)]
-pub struct Shortcut(Option<Arc<(Arc<Doors>, Access)>>);
+pub struct Shortcut(Option<Arc<(Arc<HttpState>, Access)>>);
 
 impl Shortcut {
-    pub fn new(doors: &Arc<Doors>, access: &Access) -> Self {
-        Self(Some(Arc::new((Arc::clone(doors), access.clone()))))
+    pub fn new(http_state: &Arc<HttpState>, access: &Access) -> Self {
+        Self(Some(Arc::new((Arc::clone(http_state), access.clone()))))
     }
 
     /// The response to `POST /rate/increment` or `/v1/authorize` over HTTP/1.1. It needs no bound on its memory, because it
@@ -41,34 +41,34 @@ impl Shortcut {
         match uri.path() {
             _ if request.version() != Version::HTTP_11 => None,
             "/rate/increment" if request.method() == Method::POST => {
-                let (doors, sender) = self.admit(Callers::Clients, request, origin)?;
-                Some(Box::pin(rate::decide(doors, sender, uri)))
+                let (http_state, sender) = self.admit(Callers::Clients, request, origin)?;
+                Some(Box::pin(rate::decide(http_state, sender, uri)))
             }
             path if authorize::has_shortcut(path) && request.body().is_end_stream() => {
-                let (doors, sender) = self.admit(Callers::Gateways, request, origin)?;
-                Some(Box::pin(async move { authorize::decide(doors, &sender, uri, headers).await }))
+                let (http_state, sender) = self.admit(Callers::Gateways, request, origin)?;
+                Some(Box::pin(async move { authorize::decide(http_state, &sender, uri, headers).await }))
             }
             _ => None,
         }
     }
 
     /// What answers `POST /v1/check` and who sends it, if this is such a request.
-    pub(crate) fn for_check<B>(&self, request: &Request<B>, origin: &Origin) -> Option<(&Arc<Doors>, Sender)> {
+    pub(crate) fn for_check<B>(&self, request: &Request<B>, origin: &Origin) -> Option<(&Arc<HttpState>, Sender)> {
         let is_check = request.method() == Method::POST && request.uri().path() == "/v1/check";
         is_check.then(|| self.admit(Callers::Clients, request, origin))?
     }
 
-    fn admit<B>(&self, callers: Callers, request: &Request<B>, origin: &Origin) -> Option<(&Arc<Doors>, Sender)> {
-        let (doors, access) = self.0.as_deref()?;
+    fn admit<B>(&self, callers: Callers, request: &Request<B>, origin: &Origin) -> Option<(&Arc<HttpState>, Sender)> {
+        let (http_state, access) = self.0.as_deref()?;
         let token = access.is_required.then(|| request.headers().get(callers.header())).flatten();
         let sender = access.sender(token, Some(origin), Role::Decide).and_then(|sender| callers.check(sender));
-        Some((doors, sender.ok()?))
+        Some((http_state, sender.ok()?))
     }
 }
 
 /// The response to `POST /v1/check`.
 pub(crate) async fn answer_check<B>(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: Sender,
     stream: Option<&SharedStream>,
     request: Request<B>,
@@ -79,7 +79,9 @@ where
 {
     let headers = CheckHeaders::of(request.headers());
     match read::<_, CHECK_BODY_BYTES_MAX>(request.into_body()).await {
-        Ok(BoundedBody(body)) => doors.with_role(check::check_any(doors, &sender, stream, headers, &body).await),
+        Ok(BoundedBody(body)) => {
+            http_state.with_role(check::check_any(http_state, &sender, stream, headers, &body).await)
+        }
         Err(refusal) => refusal,
     }
 }

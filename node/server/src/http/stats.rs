@@ -8,10 +8,10 @@ use axum::http::{Response, StatusCode};
 use quorate_api::http::{HexId, RaftStats};
 use quorate_node_replica::node::{ClusterStatus, MemberStatus};
 
-use super::{SharedDoors, answer};
+use super::{SharedHttpState, answer};
 
-pub(super) async fn stats(State(doors): SharedDoors) -> Response<Body> {
-    answer::json(StatusCode::OK, &RaftStats { result: true, stats: to_stats(&doors.node.status()) })
+pub(super) async fn stats(State(http_state): SharedHttpState) -> Response<Body> {
+    answer::json(StatusCode::OK, &RaftStats { result: true, stats: to_stats(&http_state.node.status()) })
 }
 
 fn to_stats(status: &ClusterStatus) -> BTreeMap<&'static str, String> {

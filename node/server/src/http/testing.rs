@@ -13,7 +13,7 @@ use quorate_node_platform::Tokio;
 use quorate_node_replica::node::Node;
 use quorate_node_replica::testing::TemporaryNode;
 
-use super::{DoorSettings, Doors, LoadedKeys};
+use super::{HttpSettings, HttpState, LoadedKeys};
 use crate::access::Access;
 use crate::metrics::Metrics;
 
@@ -22,7 +22,7 @@ pub(crate) struct SingleNode {
     pub data: Router,
     pub admin: Router,
     pub health: Router,
-    pub doors: Arc<Doors>,
+    pub http_state: Arc<HttpState>,
     pub node: Arc<Node<Tokio>>,
     _files: TemporaryNode,
 }
@@ -46,12 +46,12 @@ impl SingleNode {
     fn of(started: TemporaryNode) -> Self {
         let node = Arc::clone(&started.node);
         let metrics = Arc::new(Metrics::new().unwrap());
-        let doors = Doors::new(Arc::clone(&node), metrics, DoorSettings::default(), LoadedKeys::default());
+        let http_state = HttpState::new(Arc::clone(&node), metrics, HttpSettings::default(), LoadedKeys::default());
         let access = Access::default();
-        let data = doors.data_routes(&access);
-        let admin = doors.admin_routes(&access);
-        let health = doors.health_routes();
-        Self { data, admin, health, doors, node, _files: started }
+        let data = http_state.data_routes(&access);
+        let admin = http_state.admin_routes(&access);
+        let health = http_state.health_routes();
+        Self { data, admin, health, http_state, node, _files: started }
     }
 }
 

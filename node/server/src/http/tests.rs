@@ -139,7 +139,7 @@ async fn ready_node_reports_its_status() {
     assert_eq!((&stats["result"], &stats["stats"]["state"]), (&json!(true), &json!("Leader")));
     assert!(stats["stats"].as_object().unwrap().values().all(Value::is_string), "{stats}");
     assert!(cluster.get("policyReloadFailed").is_none(), "{cluster}");
-    alone.doors.metrics.policy_reload().set_failed(true);
+    alone.http_state.metrics.policy_reload().set_failed(true);
     assert_eq!(get(&alone.data, "/v1/cluster").await.json()["policyReloadFailed"], true);
     let metrics = get(&alone.data, "/metrics").await.body;
     assert!(String::from_utf8_lossy(&metrics).contains("\nquorate_policy_reload_failed 1\n"));
@@ -232,9 +232,13 @@ async fn wrong_path_or_method_is_404_in_json() {
 #[tokio::test(flavor = "multi_thread")]
 async fn disabled_reset_is_404() {
     let alone = SingleNode::before_bootstrap().await;
-    let settings = DoorSettings { rate_reset: false, ..DoorSettings::default() };
-    let doors = Doors::new(Arc::clone(&alone.node), Arc::new(Metrics::new().unwrap()), settings, LoadedKeys::default());
-    assert_eq!(post(&doors.data_routes(&Access::default()), "/rate/reset?client_id=a", "").await.status.as_u16(), 404);
+    let settings = HttpSettings { rate_reset: false, ..HttpSettings::default() };
+    let http_state =
+        HttpState::new(Arc::clone(&alone.node), Arc::new(Metrics::new().unwrap()), settings, LoadedKeys::default());
+    assert_eq!(
+        post(&http_state.data_routes(&Access::default()), "/rate/reset?client_id=a", "").await.status.as_u16(),
+        404
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

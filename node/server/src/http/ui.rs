@@ -10,7 +10,7 @@ use axum::http::header::{
 };
 use axum::routing::get;
 
-use super::Doors;
+use super::HttpState;
 
 /// The page may use only what this node serves, and no other page may embed it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
@@ -42,7 +42,7 @@ const SCRIPTS: [(&str, &str); 22] = [
     ("/ui/unmatched.js", include_str!("ui/unmatched.js")),
 ];
 
-pub(super) fn routes() -> Router<Arc<Doors>> {
+pub(super) fn routes() -> Router<Arc<HttpState>> {
     let scripts = SCRIPTS.into_iter().fold(Router::new(), |routes, (path, script)| {
         routes.route(path, get(move || async move { file("text/javascript", script) }))
     });

@@ -20,13 +20,13 @@ use quorate_node_platform::long_work;
 use self::listing::to_answer;
 use super::answer::{HandlerResult, PathParts, bad_request};
 use super::query::parameter;
-use super::{Doors, SharedDoors, answer, holds};
+use super::{HttpState, SharedHttpState, answer, holds};
 use crate::access::Sender;
 
 /// All members are asked at most this often, however many clients ask.
 const RECENT: Duration = Duration::from_secs(1);
 
-pub(super) fn routes() -> Router<Arc<Doors>> {
+pub(super) fn routes() -> Router<Arc<HttpState>> {
     Router::new()
         .route("/v1/usage", get(usage))
         .route("/v1/usage/{namespace}/{name}", get(usage_of))
@@ -34,31 +34,31 @@ pub(super) fn routes() -> Router<Arc<Doors>> {
 }
 
 /// `GET /v1/usage`: the policies that are used most, and the heaviest clients of each.
-async fn usage(State(doors): SharedDoors, sender: Sender, RawQuery(query): RawQuery) -> HandlerResult {
+async fn usage(State(http_state): SharedHttpState, sender: Sender, RawQuery(query): RawQuery) -> HandlerResult {
     let format = Format::of(query.as_deref()).map_err(bad_request)?;
-    let mut recent = doors.recent_usage.lock().await;
+    let mut recent = http_state.recent_usage.lock().await;
     let usage = match &*recent {
         Some((at, usage)) if at.elapsed() < RECENT => Arc::clone(usage),
-        _ => Arc::clone(&recent.insert((Instant::now(), Arc::new(doors.node.usage(None).await))).1),
+        _ => Arc::clone(&recent.insert((Instant::now(), Arc::new(http_state.node.usage(None).await))).1),
     };
     drop(recent);
     // With thousands of policies this takes a tenth of a second.
-    Ok(long_work(|| format.answer(&to_answer(Arc::unwrap_or_clone(usage), &doors.node, &sender))))
+    Ok(long_work(|| format.answer(&to_answer(Arc::unwrap_or_clone(usage), &http_state.node, &sender))))
 }
 
 /// `GET /v1/usage/{namespace}/{name}`: the heaviest clients of one policy.
 async fn usage_of(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts((namespace, name)): PathParts<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> HandlerResult {
     let format = Format::of(query.as_deref()).map_err(bad_request)?;
     let name = PolicyName { namespace, name };
-    if doors.node.rules().find(&name).is_none() {
+    if http_state.node.rules().find(&name).is_none() {
         return Ok(super::policies::unknown(&name));
     }
-    Ok(format.answer(&to_answer(doors.node.usage(Some(&name)).await, &doors.node, &sender)))
+    Ok(format.answer(&to_answer(http_state.node.usage(Some(&name)).await, &http_state.node, &sender)))
 }
 
 /// The parameters `format` and `bom`.

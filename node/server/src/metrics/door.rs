@@ -15,7 +15,7 @@ use super::{Metrics, NONE};
 /// A batch adds up the counts of this many limits. Further ones are counted one by one, so that none takes long to find.
 const SUMMED_LIMITS_MAX: usize = 8;
 
-pub struct DoorMetrics {
+pub struct ApiMetrics {
     seconds: Histogram,
     denied: IntCounter,
     unmatched: IntCounter,
@@ -34,9 +34,9 @@ pub struct DoorMetrics {
 
 impl Metrics {
     /// The metrics of one API. Each API has its own name.
-    pub fn door(&self, door: &'static str) -> DoorMetrics {
+    pub fn door(&self, door: &'static str) -> ApiMetrics {
         let unavailable = |answer| self.unavailable.with_label_values(&[answer, door]);
-        DoorMetrics {
+        ApiMetrics {
             seconds: self.seconds.with_label_values(&[door]),
             denied: self.denied_requests.with_label_values(&[door]),
             unmatched: self.by_policy.decisions.with_label_values(&[NONE, NONE, "admitted", door]),
@@ -55,7 +55,7 @@ impl Metrics {
     }
 }
 
-impl DoorMetrics {
+impl ApiMetrics {
     /// Counts a decision that took this long.
     pub fn count(&self, decision: &Result<Verdict, Unavailable>, elapsed: Duration) {
         self.seconds.observe(elapsed.as_secs_f64());
@@ -166,7 +166,7 @@ impl LimitCounts {
 
 /// The decisions of a batch. The counts of its limits reach the metrics when this is dropped, also if the client has left.
 pub struct BatchCounts<'a> {
-    metrics: &'a DoorMetrics,
+    metrics: &'a ApiMetrics,
     decisions: usize,
     limits: Vec<SummedLimit>,
 }

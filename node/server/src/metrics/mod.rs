@@ -27,7 +27,7 @@ mod resp;
 mod uncounted;
 
 pub use by_client::{LABELLED_CLIENTS_MAX, RequestsByClient};
-pub use door::DoorMetrics;
+pub use door::ApiMetrics;
 pub use ext_proc::{CostOutcome, ExtProcMetrics, FilterMistake, Hint, Outcomes};
 pub use missing_keys::MissingKeys;
 pub use policy_reload::PolicyReload;

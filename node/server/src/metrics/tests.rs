@@ -92,7 +92,7 @@ fn batch_is_counted_like_its_single_decisions_also_with_many_limits_and_if_its_c
     let mut all: Vec<_> = (0..36).map(|at| of(&format!("p{}", at % 6), states[at / 6 % 3])).collect();
     all.insert(0, Ok(verdict(vec![shadow("s", &[("a", 1, 1000)])], vec![exceeded(0, Some(1))])));
     all.extend([Ok(verdict(vec![], vec![])), Err(UnavailableReason::Deadline.into())]);
-    let counted = |count: &dyn Fn(&DoorMetrics)| {
+    let counted = |count: &dyn Fn(&ApiMetrics)| {
         let metrics = Metrics::new().unwrap();
         count(&metrics.door("http"));
         let text = text(&metrics);
@@ -104,7 +104,7 @@ fn batch_is_counted_like_its_single_decisions_also_with_many_limits_and_if_its_c
         )
     };
     let singles = counted(&|door| all.iter().for_each(|decision| door.count(decision, SPAN)));
-    let batch = |door: &DoorMetrics, is_finished: bool| {
+    let batch = |door: &ApiMetrics, is_finished: bool| {
         let mut batch = door.batch();
         for decision in &all {
             batch.count(decision);

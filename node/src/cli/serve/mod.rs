@@ -15,7 +15,7 @@ use quorate_node_replica::node::{End, Node, on_tokio};
 use quorate_node_replica::peers::travel_time;
 use quorate_node_server::connections::{Bounds, Routes};
 use quorate_node_server::ext_proc::ExternalProcessor;
-use quorate_node_server::http::{CHECK_BODY_BYTES_MAX, Doors, Shortcut};
+use quorate_node_server::http::{CHECK_BODY_BYTES_MAX, HttpState, Shortcut};
 use quorate_node_server::metrics::Metrics;
 use quorate_node_server::open_files::ConnectionBudget;
 use quorate_node_server::{Listener, resp, rls};
@@ -147,18 +147,21 @@ fn start_servers(
     let grpc = Routes { rate_limits, processor: Some(Arc::clone(&processor)), ..standard.into() };
     let failed_handshakes = Some(metrics.refused_clients.with_label_values(&["handshake"]));
     let counted = |routes| Routes { failed_handshakes: failed_handshakes.clone(), ..routes };
-    let doors = Doors::new(Arc::clone(node), metrics, settings.doors.clone(), loaded_keys);
-    let data = counted(Routes { shortcut: Shortcut::new(&doors, &clients), ..doors.data_routes(&clients).into() });
+    let http_state = HttpState::new(Arc::clone(node), metrics, settings.http_state.clone(), loaded_keys);
+    let data =
+        counted(Routes { shortcut: Shortcut::new(&http_state, &clients), ..http_state.data_routes(&clients).into() });
     servers.extend([
         data.start_with_limiter(Listener::Tcp(ports.server, server_tls.clone()), data_bounds, data_connections),
-        counted(doors.admin_routes(&administrators).into()).start(Listener::Tcp(ports.admin, admin_tls), admin_bounds),
-        Routes::from(doors.health_routes()).start(Listener::Tcp(ports.health, None), health_bounds),
+        counted(http_state.admin_routes(&administrators).into())
+            .start(Listener::Tcp(ports.admin, admin_tls), admin_bounds),
+        Routes::from(http_state.health_routes()).start(Listener::Tcp(ports.health, None), health_bounds),
     ]);
     let grpc = counted(grpc).start_with_limiter(Listener::Tcp(ports.grpc, server_tls), grpc_bounds, grpc_connections);
     match admin_socket::bind(&settings.data_dir) {
         Ok(socket) => {
-            servers
-                .push(Routes::from(doors.socket_routes(&administrators)).start(Listener::Unix(socket), admin_bounds));
+            servers.push(
+                Routes::from(http_state.socket_routes(&administrators)).start(Listener::Unix(socket), admin_bounds),
+            );
         }
         // It is only a second way to the admin API.
         Err(error) => tracing::warn!("the admin API is not available through a Unix socket: {error}"),

@@ -3,7 +3,7 @@
 use super::Account;
 use super::stored::History;
 use crate::log::spending::{AccountKeys, ClientValues};
-use crate::tables::accounts::{AccountClock, Book};
+use crate::tables::accounts::{AccountBook, AccountClock};
 
 impl Account {
     pub fn has_name(&self) -> bool {
@@ -63,7 +63,7 @@ impl Account {
     }
 
     /// The weight that it would gain by keys that are longer than any before.
-    pub fn key_growth(&self, book: &Book) -> u64 {
+    pub fn key_growth(&self, book: &AccountBook) -> u64 {
         self.stored.key_growth(book)
     }
 

@@ -7,7 +7,7 @@ use super::stored::Head;
 use crate::base::date::Date;
 use crate::policy::calendar::{Bounds, Calendar};
 use crate::tables::accounts::closing::Return;
-use crate::tables::accounts::{AccountClock, Book, Tally, placing};
+use crate::tables::accounts::{AccountBook, AccountClock, Tally, placing};
 use crate::tables::algorithm::calendar_window;
 
 /// A step back of the date that has moved the newest period.
@@ -25,7 +25,7 @@ pub(super) struct Unmoved {
 
 impl Account {
     /// Gives the newest period the bounds that leaps of the date and the closings of its book have left it.
-    pub(super) fn follow_date(&mut self, book: &Book, calendar: &Calendar, clock: AccountClock<'_>) {
+    pub(super) fn follow_date(&mut self, book: &AccountBook, calendar: &Calendar, clock: AccountClock<'_>) {
         if clock.peaks.has_leaps() {
             self.follow_leaps(book, calendar, clock);
         }
@@ -37,15 +37,15 @@ impl Account {
     }
 
     /// The closing that has ended the newest period, if the date has been as late as `latest`.
-    fn closing_by(&self, latest: u64, book: &Book) -> Option<u64> {
+    fn closing_by(&self, latest: u64, book: &AccountBook) -> Option<u64> {
         book.closing_of(self.newest().bounds(), self.head().set_backs, latest)
     }
 
-    fn has_ended_by(&self, latest: u64, book: &Book) -> bool {
+    fn has_ended_by(&self, latest: u64, book: &AccountBook) -> bool {
         latest >= self.newest().end() || self.closing_by(latest, book).is_some()
     }
 
-    fn follow_leaps(&mut self, book: &Book, calendar: &Calendar, clock: AccountClock<'_>) {
+    fn follow_leaps(&mut self, book: &AccountBook, calendar: &Calendar, clock: AccountClock<'_>) {
         let first = self.head().set_backs;
         let mut moves = Vec::new();
         for leap in clock.peaks.leaps.iter().filter(|leap| leap.count >= first) {
@@ -79,7 +79,7 @@ impl Account {
 
     /// Undoes the moves from which the date had returned before the step back with this `count`, the latest first. A period
     /// that had ended by then stays where it is.
-    fn undo_moves(&mut self, moves: &mut Vec<Move>, count: u32, book: &Book) {
+    fn undo_moves(&mut self, moves: &mut Vec<Move>, count: u32, book: &AccountBook) {
         while let Some(Move { before, .. }) =
             moves.pop_if(|last| last.undone.is_some_and(|it| it.count <= count && !self.has_ended_by(it.latest, book)))
         {

@@ -20,7 +20,7 @@ use crate::log::command::CounterId;
 use crate::log::decoding::{take_keys, take_long_number, take_or_default};
 use crate::log::spending::{AccountKeys, ClientValues};
 use crate::tables::accounts::tally::stored::{StoredTally, StoredTerms, serialize_newest, take_newest, take_terms};
-use crate::tables::accounts::{AccountClock, Book, PeriodCharges, PeriodEdit, Tally, saturated};
+use crate::tables::accounts::{AccountBook, AccountClock, PeriodCharges, PeriodEdit, Tally, saturated};
 use crate::tables::algorithm::extension_weight;
 
 /// The encoded size that an account pays for in advance: that of its head, and of each ended period.
@@ -41,7 +41,7 @@ pub(super) struct Head {
     /// It is stored with only that part of its total that the counter's second word cannot hold.
     #[serde(serialize_with = "serialize_newest")]
     pub newest: Tally,
-    /// [`DatePeaks::count`](crate::tables::accounts::DatePeaks::count) when the newest period got its end.
+    /// [`DateRewinds::count`](crate::tables::accounts::DateRewinds::count) when the newest period got its end.
     pub set_backs: u32,
     /// The cluster time that this end had then. A date that is wrong for a while cannot move it.
     pub ends_at: ClusterTime,
@@ -165,7 +165,7 @@ impl StoredAccount {
     }
 
     /// The extension. Its first field is where [`CounterValue::weight`](crate::tables::algorithm::CounterValue::weight) reads it.
-    pub fn encode(mut self, book: &Book) -> Arc<[u8]> {
+    pub fn encode(mut self, book: &AccountBook) -> Arc<[u8]> {
         self.keys.paid_bytes = self.keys.due_bytes();
         let weight = self.weight(self.keys.paid_bytes, book);
         let mut body: &[u8] = &self.bytes;
@@ -202,7 +202,7 @@ impl StoredAccount {
 
     /// What it pays for in advance. No share refuses a client that has an account, so time and charges must add nothing to it.
     /// Its stints are left out: they exist only while it has reservations, whose number is bounded.
-    fn weight(&self, key_bytes: usize, book: &Book) -> u64 {
+    fn weight(&self, key_bytes: usize, book: &AccountBook) -> u64 {
         let kept = if book.calendar.is_some() { usize::from(book.keep_periods) } else { 0 };
         let bytes = if self.has_terms {
             let periods = kept.max(self.older_count());
@@ -223,7 +223,7 @@ impl StoredAccount {
     }
 
     /// The weight that its keys add because they are longer than any that it has paid for.
-    pub fn key_growth(&self, book: &Book) -> u64 {
+    pub fn key_growth(&self, book: &AccountBook) -> u64 {
         let paid = self.keys.paid_bytes.max(KEY_BYTES_MIN);
         let due = self.keys.due_bytes();
         if due > paid { self.weight(due, book) - self.weight(paid, book) } else { 0 }

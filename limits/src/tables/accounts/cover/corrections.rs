@@ -12,12 +12,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::stints::{self, ListedStint, Stint, Stints};
+use super::stints::{self, ListedStint, PlanStint, Stints};
 use super::{Cover, Covered, saturated};
 use crate::base::arithmetic::Minus;
 use crate::tables::accounts::PeriodCharges;
 
-/// What a correction has cut from the folded stints, and no later one has restored. Listed stints have their own [`Stint::cut`].
+/// What a correction has cut from the folded stints, and no later one has restored. Listed stints have their own [`PlanStint::cut`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct DownwardCorrection {
     covered: Covered,
@@ -30,9 +30,9 @@ pub(super) struct DownwardCorrection {
 
 impl DownwardCorrection {
     /// Takes over the cut of a stint, split into what its plan would cover and the rest. `covered` includes that stint.
-    pub fn absorb_cut(&mut self, stint: Stint, covered: Covered) {
+    pub fn absorb_cut(&mut self, stint: PlanStint, covered: Covered) {
         let without_cut = Covered { amount: covered.amount.saturating_add(self.covered.amount), ..self.covered };
-        let with_cut = without_cut.with(Stint::settled(stint.plan, stint.cut));
+        let with_cut = without_cut.with(PlanStint::settled(stint.plan, stint.cut));
         let covered_part = with_cut.amount.minus(without_cut.amount);
         self.covered = Covered { amount: self.covered.amount.saturating_add(covered_part), ..with_cut };
         self.uncovered = self.uncovered.saturating_add(saturated(stint.cut).minus(covered_part));
@@ -68,7 +68,7 @@ impl Cover {
             self.folded.amount = self.folded.amount.min(upward.covered_before);
         }
         for (listed, lowered) in stints.iter_mut().zip(self.stints(total_after)) {
-            listed.stint = Stint { cut: listed.stint.total.minus(lowered.total), ..lowered };
+            listed.stint = PlanStint { cut: listed.stint.total.minus(lowered.total), ..lowered };
         }
         self.set_list(&stints, self.current_position, total_after);
         let covered = Covered { amount: folded_before.amount.minus(self.folded.amount), ..folded_before };
@@ -98,7 +98,7 @@ impl Cover {
         self.last_downward.covered.amount -= restored_cover;
         let former_plan = self.last_downward.covered.highest_plan;
         if can_restore_in_place {
-            self.folded = self.folded.with(Stint::settled(former_plan, restored_cover.into()));
+            self.folded = self.folded.with(PlanStint::settled(former_plan, restored_cover.into()));
         } else if restored_cover > 0 {
             let position = stints::place(&mut stints, plan.max(former_plan), self.folded);
             let stint = &mut stints[position].stint;

@@ -15,7 +15,7 @@ const ORDERED_MAX: usize = 32;
 const PLANS_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Stint {
+pub(super) struct PlanStint {
     /// Its reservations store it. Only the first stint of a list can have both reservations and the number 0.
     pub number: u32,
     pub plan: u64,
@@ -25,7 +25,7 @@ pub(super) struct Stint {
     pub cut: u128,
 }
 
-impl Stint {
+impl PlanStint {
     /// One that no reservation refers to.
     pub fn settled(plan: u64, total: u128) -> Self {
         Self { plan, total, ..Self::default() }
@@ -35,18 +35,18 @@ impl Stint {
 /// A stint with its open reservations.
 #[derive(Clone, Copy)]
 pub(super) struct ListedStint {
-    pub stint: Stint,
+    pub stint: PlanStint,
     pub reserved: ChargeSum,
 }
 
 impl ListedStint {
-    fn unreserved(stint: Stint) -> Self {
+    fn unreserved(stint: PlanStint) -> Self {
         Self { stint, reserved: ChargeSum::default() }
     }
 
     /// The stint if its reservations are cancelled.
-    pub fn settled_part(&self) -> Stint {
-        Stint::settled(self.stint.plan, self.stint.total.minus(self.reserved.amount))
+    pub fn settled_part(&self) -> PlanStint {
+        PlanStint::settled(self.stint.plan, self.stint.total.minus(self.reserved.amount))
     }
 }
 
@@ -75,7 +75,7 @@ pub(super) fn place(stints: &mut Stints, plan: u64, covered: Covered) -> usize {
     if stints.get(position).is_none_or(|listed| listed.stint.plan != plan) {
         let is_free = |number: &u32| stints.iter().all(|listed| listed.stint.number != *number);
         let number = if stints.is_empty() { 0 } else { (1..u32::MAX).find(is_free).unwrap_or(u32::MAX) };
-        stints.insert(position, ListedStint::unreserved(Stint { number, plan, ..Stint::default() }));
+        stints.insert(position, ListedStint::unreserved(PlanStint { number, plan, ..PlanStint::default() }));
     }
     position
 }
@@ -104,10 +104,10 @@ fn shorten(stints: &mut Stints, mut covered: Covered) {
 /// A stint adds the part of the range `plan - total..plan` that lies above what is covered already. Several stints do the same
 /// with several ranges. An earlier stint inserts its range at its plan, and pushes down what lies below.
 /// Stints of 30 and 20 under a plan of 100 become the range `50..100`, which is one stint of 50.
-fn compose(run: impl DoubleEndedIterator<Item = Stint>, least_covered: u64) -> Vec<Stint> {
+fn compose(run: impl DoubleEndedIterator<Item = PlanStint>, least_covered: u64) -> Vec<PlanStint> {
     let mut ranges = Vec::<Range<u64>>::new();
     let mut uncovered = 0_u128;
-    for Stint { plan, total, .. } in run.rev() {
+    for PlanStint { plan, total, .. } in run.rev() {
         let touching = ranges.iter().position(|range| range.start <= plan && plan <= range.end);
         let own = touching.map_or(plan..plan, |position| ranges.swap_remove(position));
         let pushed = |bound: u64| bound.saturating_sub(total.try_into().unwrap_or(u64::MAX)).max(least_covered);
@@ -119,10 +119,10 @@ fn compose(run: impl DoubleEndedIterator<Item = Stint>, least_covered: u64) -> V
         uncovered = uncovered.saturating_add(total);
     }
     ranges.sort_unstable_by_key(|range| range.start);
-    let of_range = |range: &Range<u64>| Stint::settled(range.end, (range.end - range.start).into());
+    let of_range = |range: &Range<u64>| PlanStint::settled(range.end, (range.end - range.start).into());
     let mut stints: Vec<_> = ranges.iter().map(of_range).collect();
     uncovered = stints.iter().fold(uncovered, |rest, stint| rest.minus(stint.total));
-    stints.extend((uncovered > 0).then(|| Stint::settled(0, uncovered)));
+    stints.extend((uncovered > 0).then(|| PlanStint::settled(0, uncovered)));
     stints
 }
 
@@ -139,20 +139,20 @@ mod tests {
     proptest! {
         #[test]
         fn composed_stints_cover_the_same(run in prop::collection::vec((0..6_u64, 0..25_u128), 0..12), least in 0..60_u64) {
-            let run: Vec<_> = run.into_iter().map(|(plan, total)| Stint::settled(20 * plan, total)).collect();
+            let run: Vec<_> = run.into_iter().map(|(plan, total)| PlanStint::settled(20 * plan, total)).collect();
             let composed = compose(run.iter().copied(), least);
             for amount in least..110 {
-                let covered = |stints: &[Stint]| stints.iter().copied().fold(Covered { amount, highest_plan: amount }, Covered::with);
+                let covered = |stints: &[PlanStint]| stints.iter().copied().fold(Covered { amount, highest_plan: amount }, Covered::with);
                 prop_assert_eq!(covered(&composed), covered(&run));
             }
-            let total = |stints: &[Stint]| stints.iter().map(|stint| stint.total).sum::<u128>();
+            let total = |stints: &[PlanStint]| stints.iter().map(|stint| stint.total).sum::<u128>();
             prop_assert_eq!(total(&composed), total(&run));
         }
     }
 
     #[test]
     fn changes_to_a_plan_that_is_used_up_keep_their_order() {
-        let mut stints = Stints::from_slice(&[ListedStint { stint: Stint::default(), reserved: OPEN }]);
+        let mut stints = Stints::from_slice(&[ListedStint { stint: PlanStint::default(), reserved: OPEN }]);
         for plan in [100_000, 1000].repeat(200) {
             let position = place(&mut stints, plan, Covered { amount: 1000, highest_plan: 1000 });
             stints[position].stint.total += 1;

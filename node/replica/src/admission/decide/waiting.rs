@@ -27,7 +27,7 @@ const FREED_COUNTERS: usize = 64;
 
 /// What can end a denial before the wait does.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Prospect {
+enum WaitProspect {
     /// Of the limits that deny, this one refills last, and after this time.
     Refill(Queue, Duration),
     Settlement(Queue),
@@ -73,12 +73,12 @@ impl<'a, P: Platform> Waiter<'a, P> {
                 Ok(Err(outcome)) => return Ok(Err(outcome)),
                 Err(unavailable) => return self.undecided(unavailable, last_denial),
             };
-            let prospect = if answer.is_queued { Prospect::Slots } else { self.prospect(&answer.verdict) };
+            let prospect = if answer.is_queued { WaitProspect::Slots } else { self.prospect(&answer.verdict) };
             let (queue, again) = match prospect {
                 // Counted from the response, the next attempt would arrive a round trip late, and a small bucket would overflow.
-                Prospect::Refill(queue, retry) if !retry.is_zero() => (Some(queue), sent + retry),
-                Prospect::Settlement(queue) => (Some(queue), self.began + self.wait),
-                Prospect::Slots if answer.is_queued && !self.left().is_zero() => (None, self.began + self.wait),
+                WaitProspect::Refill(queue, retry) if !retry.is_zero() => (Some(queue), sent + retry),
+                WaitProspect::Settlement(queue) => (Some(queue), self.began + self.wait),
+                WaitProspect::Slots if answer.is_queued && !self.left().is_zero() => (None, self.began + self.wait),
                 _ => {
                     if let Some(client) = &mut self.client {
                         client.gives_up = !answer.verdict.admitted;
@@ -146,28 +146,28 @@ impl<'a, P: Platform> Waiter<'a, P> {
         Ok(state.behind_others(key))
     }
 
-    fn prospect(&self, verdict: &Verdict) -> Prospect {
+    fn prospect(&self, verdict: &Verdict) -> WaitProspect {
         let left = self.left();
         if verdict.admitted || left.is_zero() {
-            return Prospect::Nothing;
+            return WaitProspect::Nothing;
         }
         let refill = |limit: &LimitReport<'_>| limit.retry.filter(|retry| *retry < left && !limit.window.is_zero());
         let reserved = self.limiter.only_reserved(verdict, self.attempt.partial, |limit| refill(limit).is_none());
         let limits = verdict.limits().zip(queue_keys(verdict.matched())).zip(reserved);
-        let mut prospect = Prospect::Slots;
+        let mut prospect = WaitProspect::Slots;
         for (at, ((limit, key), is_reserved)) in limits.enumerate() {
             let Some(limit) = verdict.quota(at, limit).filter(|it| it.exceeded && !it.shadow) else { continue };
             prospect = match (refill(&limit), prospect) {
                 (None, _) if !is_reserved || (limit.is_slots() && self.attempt.reserve.is_none()) => {
-                    return Prospect::Nothing;
+                    return WaitProspect::Nothing;
                 }
                 (None, _) if limit.is_slots() => continue,
-                (_, Prospect::Settlement(_)) => continue,
-                (Some(retry), Prospect::Refill(_, longest)) if retry < longest => continue,
-                (Some(retry), _) => Prospect::Refill(Queue::Refill(key), retry),
+                (_, WaitProspect::Settlement(_)) => continue,
+                (Some(retry), WaitProspect::Refill(_, longest)) if retry < longest => continue,
+                (Some(retry), _) => WaitProspect::Refill(Queue::Refill(key), retry),
                 (None, _) => {
                     let queue = self.settlement_queues(verdict.rules(), verdict.matched()).nth(at);
-                    queue.map_or(Prospect::Nothing, Prospect::Settlement)
+                    queue.map_or(WaitProspect::Nothing, WaitProspect::Settlement)
                 }
             };
         }
@@ -193,7 +193,7 @@ impl<'a, P: Platform> Waiter<'a, P> {
     }
 
     /// By this node's own state; `None` if that does not deny the request.
-    fn own_prospect(&self, rules: &Arc<Rules>, least: &Matched) -> Option<Prospect> {
+    fn own_prospect(&self, rules: &Arc<Rules>, least: &Matched) -> Option<WaitProspect> {
         let denial = self.limiter.own_denial(least)?;
         Some(self.prospect(&Verdict::new(Arc::clone(rules), least.clone(), denial)))
     }
@@ -208,7 +208,7 @@ impl<'a, P: Platform> Waiter<'a, P> {
         let least = self.least(&rules);
         let queues = queue_keys(&least).map(Queue::Refill).chain(self.settlement_queues(&rules, &least));
         let queue = self.limiter.turns.find(queues)?;
-        (!self.is_answered() && self.own_prospect(&rules, &least) != Some(Prospect::Nothing)).then_some(queue)
+        (!self.is_answered() && self.own_prospect(&rules, &least) != Some(WaitProspect::Nothing)).then_some(queue)
     }
 
     fn is_answered(&self) -> bool {
@@ -217,8 +217,8 @@ impl<'a, P: Platform> Waiter<'a, P> {
 
     /// Waits until this node's own state has room, because others have given hits back, or until the awaited settlements have
     /// left too little.
-    async fn until_freed(&self, awaited: Prospect) {
-        if awaited == Prospect::Slots {
+    async fn until_freed(&self, awaited: WaitProspect) {
+        if awaited == WaitProspect::Slots {
             return future::pending().await;
         }
         let rules = self.limiter.consensus.state().rules();
@@ -227,7 +227,7 @@ impl<'a, P: Platform> Waiter<'a, P> {
         loop {
             P::sleep(FREED_PAUSE * pauses.max(1)).await;
             let Some(own) = self.own_prospect(&rules, &least) else { return };
-            if matches!(awaited, Prospect::Settlement(_)) && own != awaited {
+            if matches!(awaited, WaitProspect::Settlement(_)) && own != awaited {
                 return;
             }
         }

@@ -15,10 +15,10 @@ use super::{Refusal, audited, current};
 use crate::access::Sender;
 use crate::http::answer::{self, BoundedBody, PathParts};
 use crate::http::locks::text;
-use crate::http::{BODY_BYTES_MAX, CHANGE_DEADLINE, Doors, SharedDoors};
+use crate::http::{BODY_BYTES_MAX, CHANGE_DEADLINE, HttpState, SharedHttpState};
 
 pub(super) async fn adjust(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts((namespace, name)): PathParts<(String, String)>,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
@@ -34,19 +34,19 @@ pub(super) async fn adjust(
     let body: AdjustBody = parse_body(&body).map_err(|error| error.to_string())?;
     let asked = serde_json::to_string(&body).unwrap_or_default();
     let request = request(policy, body, &sender)?;
-    let page = current(&doors, &sender, &request.policy, &[]).await?;
+    let page = current(&http_state, &sender, &request.policy, &[]).await?;
     check_fit(page.policy(), &request)?;
-    let level = doors.node.feature_level();
+    let level = http_state.node.feature_level();
     if let Some(field) = request.newer_field().filter(|_| level.0 < request.feature_level()) {
         return Err(Refusal::OlderMembers(field));
     }
     if level.traces_adjustments() {
-        check_name(&doors, &sender, page.policy(), &request).await?;
+        check_name(&http_state, &sender, page.policy(), &request).await?;
     }
-    let outcome = doors.node.limiter().adjust(&request, CHANGE_DEADLINE).await;
+    let outcome = http_state.node.limiter().adjust(&request, CHANGE_DEADLINE).await;
     let ended = match &outcome {
         Ok(AccountOutcome::Booked(booked)) if booked.is_repeated && request.time.is_none() => {
-            ended_period(&doors, &request).await
+            ended_period(&http_state, &request).await
         }
         _ => None,
     };
@@ -55,8 +55,8 @@ pub(super) async fn adjust(
 
 /// The period that an earlier adjustment with this id has changed, if that has ended. The open one would look as if the change
 /// had been lost.
-async fn ended_period(doors: &Doors, request: &AdjustRequest) -> Option<PeriodAnswer> {
-    let page = doors.node.limiter().account(&request.policy, &request.client).await.ok()??;
+async fn ended_period(http_state: &HttpState, request: &AdjustRequest) -> Option<PeriodAnswer> {
+    let page = http_state.node.limiter().account(&request.policy, &request.client).await.ok()??;
     let first = page.adjustments.iter().find(|adjustment| adjustment.id == request.id)?;
     let start = first.trace.as_ref()?.start;
     let ended = page.periods(PeriodSpan::Ended { after: start, by: Date(u64::MAX) }).map(|(_, period)| period);
@@ -120,10 +120,15 @@ fn check_fit(policy: &Policy, request: &AdjustRequest) -> Result<(), String> {
 }
 
 /// Refuses to create an account whose name only looks like a client's. No request would ever use what it was granted.
-async fn check_name(doors: &Doors, sender: &Sender, policy: &Policy, request: &AdjustRequest) -> Result<(), Refusal> {
+async fn check_name(
+    http_state: &HttpState,
+    sender: &Sender,
+    policy: &Policy,
+    request: &AdjustRequest,
+) -> Result<(), Refusal> {
     let client: Vec<_> = request.client.iter().filter(|(key, _)| policy.count_by.contains(key)).cloned().collect();
     let Some((key, value)) = client.iter().find(|(_, value)| has_unseen_characters(value)) else { return Ok(()) };
-    let page = current(doors, sender, &request.policy, &client).await?;
+    let page = current(http_state, sender, &request.policy, &client).await?;
     if page.periods(PeriodSpan::Open).any(|(_, period)| !period.is_retired) {
         return Ok(());
     }

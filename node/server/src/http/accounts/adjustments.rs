@@ -16,18 +16,18 @@ use super::{PAGE_TEXT_BYTES, Refusal, selected};
 use crate::access::Sender;
 use crate::http::answer::{self, PathParts};
 use crate::http::masked_ids::mask_adjustment;
-use crate::http::{Doors, SharedDoors};
+use crate::http::{HttpState, SharedHttpState};
 
 pub(super) async fn list(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts((namespace, name)): PathParts<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, Refusal> {
     let ListQuery { mut filter, after, limit, csv, .. } = ListQuery::parse(query.as_deref(), Listed::Adjustments)?;
     let policy = PolicyName { namespace, name };
-    let keys = selected(&doors, &sender, &policy, &mut filter).await?.keys();
-    let scan = AdjustmentScan { doors, sender, policy, filter, next: Some(after.unwrap_or_default().at) };
+    let keys = selected(&http_state, &sender, &policy, &mut filter).await?.keys();
+    let scan = AdjustmentScan { http_state, sender, policy, filter, next: Some(after.unwrap_or_default().at) };
     Ok(match csv {
         Some(options) => csv::respond(Body::from_stream(pieces(scan, Table { keys, options }))),
         None => answer::json(StatusCode::OK, &next_page(scan, limit.unwrap_or(PAGE_MAX)).await?),
@@ -35,7 +35,7 @@ pub(super) async fn list(
 }
 
 struct AdjustmentScan {
-    doors: Arc<Doors>,
+    http_state: Arc<HttpState>,
     sender: Sender,
     policy: PolicyName,
     filter: Filter,
@@ -49,12 +49,12 @@ impl AdjustmentScan {
         let mut wanted = Vec::new();
         while let Some(from) = self.next.filter(|_| wanted.is_empty()) {
             // However many clients read, together they take only one turn among the requests of a thread.
-            let _turn = self.doors.scanning.lock().await;
-            let page = self.doors.node.limiter().adjustments(&self.policy, from).await?;
+            let _turn = self.http_state.scanning.lock().await;
+            let page = self.http_state.node.limiter().adjustments(&self.policy, from).await?;
             let page = page.filter(|page| self.sender.check_domain(&page.policy.domain).is_ok());
             let page = page.ok_or_else(|| Refusal::NoAccounts(self.policy.clone()))?;
             let policy = page.policy;
-            let level = self.doors.node.feature_level();
+            let level = self.http_state.node.feature_level();
             let found = page.adjustments.into_iter().filter(|(_, it)| is_wanted(&self.filter, &policy, level, it));
             wanted.extend(found.map(|(at, adjustment)| (at, mask_adjustment(&policy.domain, adjustment))));
             self.next = page.next;

@@ -17,21 +17,21 @@ use super::{Refusal, audited, check_keys, current, parameters, query, visible};
 use crate::access::Sender;
 use crate::http::answer::{self, PathParts};
 use crate::http::masked_ids::mask;
-use crate::http::{CHANGE_DEADLINE, Doors, SharedDoors};
+use crate::http::{CHANGE_DEADLINE, HttpState, SharedHttpState};
 
 pub(super) async fn delete(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts((namespace, name)): PathParts<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, Refusal> {
     let policy = PolicyName { namespace, name };
     let client = query::client(query.as_deref())?;
-    let page = current(&doors, &sender, &policy, &client).await?;
+    let page = current(&http_state, &sender, &policy, &client).await?;
     check_keys(&page, &client)?;
     // Every account has all of no keys.
     let has_retired = !client.is_empty()
-        && doors.node.feature_level().has_statements()
+        && http_state.node.feature_level().has_statements()
         && page.has_retired_with(&client)
         && !page.is_whole(&client);
     let is_named = page.identifies(&client);
@@ -41,8 +41,8 @@ pub(super) async fn delete(
     let deletion = async {
         // The lookup ignores a key that only retired accounts have, but such a query does not mean the present client.
         let has_other_client = has_retired && all_periods(&page).any(|(_, period)| period.client.len() < client.len());
-        let deleted = is_named && !has_other_client && forget_client(&doors, &page, &client).await?;
-        let retired = if has_retired { forget_retired(&doors, &sender, &policy, &client).await? } else { 0 };
+        let deleted = is_named && !has_other_client && forget_client(&http_state, &page, &client).await?;
+        let retired = if has_retired { forget_retired(&http_state, &sender, &policy, &client).await? } else { 0 };
         let answer = DeletedAnswer { deleted: deleted || retired > 0, retired: (retired > 0).then_some(retired) };
         Ok(answer::json(StatusCode::OK, &answer))
     };
@@ -50,24 +50,28 @@ pub(super) async fn delete(
 }
 
 /// Returns whether the client of this page had an account.
-async fn forget_client(doors: &Doors, page: &AccountPage, client: &[(String, String)]) -> Result<bool, Refusal> {
+async fn forget_client(
+    http_state: &HttpState,
+    page: &AccountPage,
+    client: &[(String, String)],
+) -> Result<bool, Refusal> {
     let policy = page.policy();
-    let outcome = doors.node.limiter().forget_account(policy.name.clone(), client.to_vec(), CHANGE_DEADLINE).await;
+    let outcome = http_state.node.limiter().forget_account(policy.name.clone(), client.to_vec(), CHANGE_DEADLINE).await;
     conclude(outcome, policy, all_periods(page).map(|(_, period)| period))
 }
 
 /// Forgets the retired accounts that have these keys among others, a page at a time. Returns their number.
 async fn forget_retired(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     policy: &PolicyName,
     client: &[(String, String)],
 ) -> Result<u64, Refusal> {
-    let limiter = doors.node.limiter();
+    let limiter = http_state.node.limiter();
     let mut next = Some(AccountPosition::default());
     let mut count = 0;
     while let Some(from) = next {
-        let turn = doors.scanning.lock().await;
+        let turn = http_state.scanning.lock().await;
         let page = visible(limiter.accounts(policy, from).await?, policy, sender)?;
         let is_selected =
             |period: &AccountPeriod| period.is_retired && client.iter().all(|entry| period.client.contains(entry));

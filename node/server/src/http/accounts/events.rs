@@ -18,7 +18,7 @@ use crate::half_close::Connection;
 use crate::http::answer::{self, PathParts};
 use crate::http::locks::{WAIT_MAX, span};
 use crate::http::masked_ids::mask;
-use crate::http::{DECISION_DEADLINE, Doors, SharedDoors};
+use crate::http::{DECISION_DEADLINE, HttpState, SharedHttpState};
 
 struct EventQuery {
     after: Option<EventCursor>,
@@ -67,15 +67,15 @@ impl EventQuery {
 }
 
 pub(super) async fn list(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     connection: Connection,
     PathParts(namespace): PathParts<String>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, Refusal> {
     let query = EventQuery::parse(query.as_deref())?;
-    doors.node.limiter().rules_with_accounts(DECISION_DEADLINE).await?;
-    Ok(match connection.wait_for(query.wait, first_events(&doors, &sender, &namespace, &query)).await {
+    http_state.node.limiter().rules_with_accounts(DECISION_DEADLINE).await?;
+    Ok(match connection.wait_for(query.wait, first_events(&http_state, &sender, &namespace, &query)).await {
         Ok(Ok(list)) => answer::json(StatusCode::OK, &list),
         Ok(Err(oldest)) => {
             let error = "events behind this cursor may be missing: it is too old, from before a restore, or from another \
@@ -89,12 +89,12 @@ pub(super) async fn list(
 
 /// The next events that the sender may see. The error is the cursor of the oldest event.
 async fn first_events(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     namespace: &str,
     query: &EventQuery,
 ) -> Result<EventList, EventCursor> {
-    let limiter = doors.node.limiter();
+    let limiter = http_state.node.limiter();
     let until = Instant::now() + query.wait;
     let mut after = query.after;
     loop {

@@ -18,7 +18,7 @@ use super::query::{ListQuery, Listed};
 use super::scan::Scan;
 use super::{PAGE_TEXT_BYTES, Refusal, selected};
 use crate::access::Sender;
-use crate::http::SharedDoors;
+use crate::http::SharedHttpState;
 use crate::http::answer::{self, PathParts};
 use crate::http::masked_ids::mask_adjustment;
 
@@ -26,19 +26,19 @@ use crate::http::masked_ids::mask_adjustment;
 const PIECE_BYTES: usize = 64 << 10;
 
 pub(super) async fn list(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     sender: Sender,
     PathParts((namespace, name)): PathParts<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, Refusal> {
     let ListQuery { mut filter, top, after, limit, csv, must_be_complete } =
         ListQuery::parse(query.as_deref(), Listed::Periods)?;
-    let page = selected(&doors, &sender, &PolicyName { namespace, name }, &mut filter).await?;
+    let page = selected(&http_state, &sender, &PolicyName { namespace, name }, &mut filter).await?;
     let names = page.names();
     let table = csv.map(|options| Table { keys: page.keys(), options });
     let policy = Arc::clone(page.policy());
     let omits_credit = csv.is_some_and(|csv| !csv.has_all_columns) && page.may_have_drawn(filter.name.as_deref());
-    let mut scan = Scan::new(doors, sender, page, filter, after.unwrap_or_default());
+    let mut scan = Scan::new(http_state, sender, page, filter, after.unwrap_or_default());
     if must_be_complete {
         check_not_pending(&scan)?;
     }

@@ -28,14 +28,14 @@ use self::query::Filter;
 use super::answer::{self, bad_request};
 use super::audit::Audited;
 use super::masked_ids::unmask;
-use super::{DECISION_DEADLINE, Doors};
+use super::{DECISION_DEADLINE, HttpState};
 use crate::access::Sender;
 
 const PATH: &str = "/v1/accounts/{namespace}/{policy}";
 /// A page ends early when the texts that clients and senders have chosen add up to this size.
 const PAGE_TEXT_BYTES: usize = 512 << 10;
 
-pub(super) fn read_routes() -> Router<Arc<Doors>> {
+pub(super) fn read_routes() -> Router<Arc<HttpState>> {
     Router::new()
         .route(PATH, get(list::list))
         .route("/v1/accounts/{namespace}/{policy}/adjustments", get(adjustments::list))
@@ -43,7 +43,7 @@ pub(super) fn read_routes() -> Router<Arc<Doors>> {
 }
 
 /// The router cannot match a suffix, so `adjust` finds `:adjust` in its policy's name.
-pub(super) fn change_routes() -> Router<Arc<Doors>> {
+pub(super) fn change_routes() -> Router<Arc<HttpState>> {
     Router::new().route(PATH, post(adjust::adjust).delete(delete::delete))
 }
 
@@ -117,27 +117,27 @@ fn visible(page: Option<AccountPage>, policy: &PolicyName, sender: &Sender) -> R
 
 /// The accounts of one client, no older than this call. Without a client, the page only describes the policy.
 async fn current(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     policy: &PolicyName,
     client: &[(String, String)],
 ) -> Result<AccountPage, Refusal> {
-    let limiter = doors.node.limiter();
+    let limiter = http_state.node.limiter();
     limiter.catch_up_accounts(DECISION_DEADLINE).await?;
     visible(limiter.account(policy, client).await?, policy, sender)
 }
 
 /// The same for the client and the limit that a reader names. Replaces the masked ids in `filter`.
 async fn selected(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     policy: &PolicyName,
     filter: &mut Filter,
 ) -> Result<AccountPage, Refusal> {
-    let mut page = current(doors, sender, policy, &filter.client).await?;
+    let mut page = current(http_state, sender, policy, &filter.client).await?;
     if page.policy().domain == BUCKET_DOMAIN {
-        unmask(doors, BUCKET_DOMAIN, &mut filter.client)?;
-        page = current(doors, sender, policy, &filter.client).await?;
+        unmask(http_state, BUCKET_DOMAIN, &mut filter.client)?;
+        page = current(http_state, sender, policy, &filter.client).await?;
     }
     check_keys(&page, &filter.client)?;
     let names = page.names();

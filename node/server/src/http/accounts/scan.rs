@@ -11,13 +11,13 @@ use quorate_node_replica::admission::TimeSlice;
 use super::query::{Cursor, Filter, Stage};
 use super::{Refusal, completeness, visible};
 use crate::access::Sender;
-use crate::http::Doors;
+use crate::http::HttpState;
 
 /// How many steps one page of a named client takes at most. Each visits up to 256 accounts.
 const LOOKUP_STEPS_MAX: usize = 16;
 
 pub(super) struct Scan {
-    doors: Arc<Doors>,
+    http_state: Arc<HttpState>,
     sender: Sender,
     policy: PolicyName,
     filter: Filter,
@@ -39,12 +39,12 @@ struct Lookup {
 
 impl Scan {
     /// `page` has the accounts of the filter's client, if it names one.
-    pub fn new(doors: Arc<Doors>, sender: Sender, page: AccountPage, filter: Filter, after: Cursor) -> Self {
+    pub fn new(http_state: Arc<HttpState>, sender: Sender, page: AccountPage, filter: Filter, after: Cursor) -> Self {
         let policy = page.policy().name.clone();
         let is_named = page.policy().count_by.iter().all(|key| filter.client.iter().any(|(given, _)| given == key));
         let completeness = page.completeness(filter.span, filter.name.as_deref());
         let lookup = is_named.then(|| Lookup::new(page, &filter));
-        Self { doors, sender, policy, filter, lookup, next: Some(after), completeness }
+        Self { http_state, sender, policy, filter, lookup, next: Some(after), completeness }
     }
 
     pub fn of_client(&self) -> Option<&AccountPage> {
@@ -87,8 +87,8 @@ impl Scan {
         take: &mut impl FnMut(AccountPeriod) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, Refusal> {
         // However many clients read, together they take only one turn among the requests of a thread.
-        let _turn = self.doors.scanning.lock().await;
-        let page = self.doors.node.limiter().accounts(&self.policy, from.at).await?;
+        let _turn = self.http_state.scanning.lock().await;
+        let page = self.http_state.node.limiter().accounts(&self.policy, from.at).await?;
         let filter = &self.filter;
         let page = visible(page, &self.policy, &self.sender)?.judged_for(&filter.client);
         if let Some(verdict) = &mut self.completeness {

@@ -15,7 +15,7 @@ use crate::caller::unknown_binding;
 use crate::gateway_value::check_paths;
 use crate::http::guard::{Callers, refuse};
 use crate::http::query::parameter;
-use crate::http::{Doors, answer};
+use crate::http::{HttpState, answer};
 use crate::metrics::Uncounted;
 use crate::template;
 
@@ -57,7 +57,7 @@ impl<'a> BindingPath<'a> {
 }
 
 pub(super) async fn decide(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     path: BindingPath<'_>,
     uri: &Uri,
@@ -69,7 +69,7 @@ pub(super) async fn decide(
         Err(error) => return answer::error(StatusCode::BAD_REQUEST, ErrorCode::Invalid, error),
     };
     let wanted = BindingRef::Name(PolicyName { namespace: path.namespace.to_owned(), name: path.name.to_owned() });
-    let binding = match doors.gateways.binding(&wanted, DEADLINE_DEFAULT).await {
+    let binding = match http_state.gateways.binding(&wanted, DEADLINE_DEFAULT).await {
         Ok(BindingLookup::Found(binding)) => binding,
         Ok(BindingLookup::Deleted) => return Response::new(Body::empty()),
         Ok(BindingLookup::Unknown) => return refused(deny_status, ErrorCode::UnknownBinding, unknown_binding(&wanted)),
@@ -80,25 +80,25 @@ pub(super) async fn decide(
     }
     let head = ForwardedHead { headers, original };
     if let Some(key) = template::key_with_list(&binding.keys, &head) {
-        doors.gateways.list_warning.log(&binding.domain, key);
+        http_state.gateways.list_warning.log(&binding.domain, key);
     }
-    match request(doors, &binding, &head) {
-        Ok(request) => charge(doors, &request, binding.timeout.saturating_sub(since.elapsed()), deny_status).await,
+    match request(http_state, &binding, &head) {
+        Ok(request) => charge(http_state, &request, binding.timeout.saturating_sub(since.elapsed()), deny_status).await,
         Err(error) => {
-            doors.gateways.note_uncounted(Uncounted::Invalid, &error);
+            http_state.gateways.note_uncounted(Uncounted::Invalid, &error);
             refused(deny_status, ErrorCode::Invalid, error)
         }
     }
 }
 
 /// The request to count, or why it cannot be counted.
-fn request(doors: &Doors, binding: &Binding, head: &ForwardedHead<'_>) -> Result<Request, String> {
+fn request(http_state: &HttpState, binding: &Binding, head: &ForwardedHead<'_>) -> Result<Request, String> {
     check_support(binding)?;
-    let descriptor = template::descriptor(&binding.keys, head, doors.gateways.feature_level())?;
-    doors.gateways.missing_keys.note(Some(&binding.name), &binding.keys, &descriptor);
+    let descriptor = template::descriptor(&binding.keys, head, http_state.gateways.feature_level())?;
+    http_state.gateways.missing_keys.note(Some(&binding.name), &binding.keys, &descriptor);
     let costs = binding.costs.iter().map(|cost| (cost.unit.as_str(), cost.reserve)).collect();
     let request = Request::of(&binding.domain, Descriptor { costs, ..descriptor });
-    check_paths(&doors.node, &request).map_err(|error| error.to_string())?;
+    check_paths(&http_state.node, &request).map_err(|error| error.to_string())?;
     Ok(request)
 }
 

@@ -24,7 +24,7 @@ use self::head::ForwardedHead;
 use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::query::{BadEncoding, parameter};
-use super::{DECISION_DEADLINE, Doors, SharedDoors, answer};
+use super::{DECISION_DEADLINE, HttpState, SharedHttpState, answer};
 use crate::access::Sender;
 use crate::gateway_value::check_paths;
 use crate::headers::{self, Retry};
@@ -52,7 +52,7 @@ struct GatewayParameters<'a> {
 }
 
 /// The routes, for any method and path suffix.
-pub(super) fn routes() -> Router<Arc<Doors>> {
+pub(super) fn routes() -> Router<Arc<HttpState>> {
     let paths = [PATH, "/v1/authorize/", "/v1/authorize/{*original}"];
     paths.into_iter().chain(binding::PATHS).fold(Router::new(), |routes, path| routes.route(path, any(authorize)))
 }
@@ -62,13 +62,13 @@ pub(super) fn has_shortcut(path: &str) -> bool {
     path == PATH || BindingPath::parse(path).is_some()
 }
 
-async fn authorize(State(doors): SharedDoors, sender: Sender, uri: Uri, headers: HeaderMap) -> Response<Body> {
-    decide(&doors, &sender, &uri, &headers).await
+async fn authorize(State(http_state): SharedHttpState, sender: Sender, uri: Uri, headers: HeaderMap) -> Response<Body> {
+    decide(&http_state, &sender, &uri, &headers).await
 }
 
-pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
+pub(super) async fn decide(http_state: &HttpState, sender: &Sender, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
     if let Some(path) = BindingPath::parse(uri.path()) {
-        return binding::decide(doors, sender, path, uri, headers).await;
+        return binding::decide(http_state, sender, path, uri, headers).await;
     }
     let parameters = match GatewayParameters::read(uri) {
         Ok(parameters) => parameters,
@@ -78,25 +78,30 @@ pub(super) async fn decide(doors: &Doors, sender: &Sender, uri: &Uri, headers: &
         return refuse(&denied, Callers::Gateways);
     }
     let head = ForwardedHead { headers, original: parameters.original };
-    if let Some(key) = doors.settings.authorize.key_with_list(&head) {
-        doors.gateways.list_warning.log(&parameters.domain, key);
+    if let Some(key) = http_state.settings.authorize.key_with_list(&head) {
+        http_state.gateways.list_warning.log(&parameters.domain, key);
     }
-    match parameters.request(&doors.settings.authorize, &head, doors.gateways.feature_level()) {
-        Ok(request) if let Err(error) = check_paths(&doors.node, &request) => {
+    match parameters.request(&http_state.settings.authorize, &head, http_state.gateways.feature_level()) {
+        Ok(request) if let Err(error) = check_paths(&http_state.node, &request) => {
             refused(parameters.deny_status, ErrorCode::Invalid, error.to_string())
         }
         Ok(request) => {
             for descriptor in &request.descriptors {
-                doors.gateways.missing_keys.note(None, doors.settings.authorize.keys(), descriptor);
+                http_state.gateways.missing_keys.note(None, http_state.settings.authorize.keys(), descriptor);
             }
-            charge(doors, &request, parameters.deadline, parameters.deny_status).await
+            charge(http_state, &request, parameters.deadline, parameters.deny_status).await
         }
         Err(error) => refused(parameters.deny_status, ErrorCode::Invalid, error),
     }
 }
 
-async fn charge(doors: &Doors, request: &Request, deadline: Duration, deny_status: StatusCode) -> Response<Body> {
-    match doors.gateways.decide_for_gateway(Instant::now(), request, deadline).await {
+async fn charge(
+    http_state: &HttpState,
+    request: &Request,
+    deadline: Duration,
+    deny_status: StatusCode,
+) -> Response<Body> {
+    match http_state.gateways.decide_for_gateway(Instant::now(), request, deadline).await {
         Ok(verdict) => decided(&verdict, deny_status),
         Err(Unavailable { reason: reason @ UnavailableReason::TooLarge(_), .. }) => {
             refused(deny_status, reason.code(), reason.to_string())

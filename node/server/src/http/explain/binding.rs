@@ -14,7 +14,7 @@ use crate::access::Sender;
 use crate::gateway_value::check_paths;
 use crate::http::answer::{HandlerResult, bad_request};
 use crate::http::check_json::bounded;
-use crate::http::{DECISION_DEADLINE, Doors, answer};
+use crate::http::{DECISION_DEADLINE, HttpState, answer};
 use crate::template::{self, Claim, RequestHead};
 
 /// Marks a parameter as the value of a key, for keys such as `hits` and `domain`.
@@ -24,10 +24,11 @@ const NAME_BYTES_MAX: usize = 253;
 
 /// The answer if the question names a binding or a route. `None` if it does not: `binding` and `route` are keys of
 /// descriptors too. They are that if policies use them, unless a binding is found and the question has no `domain`.
-pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question) -> Option<HandlerResult> {
+pub(super) async fn explain(http_state: &HttpState, sender: &Sender, question: &Question) -> Option<HandlerResult> {
     let at = question.entries.iter().position(|entry| entry.key == "binding" || entry.key == "route")?;
     let Entry { key, value } = &question.entries[at];
-    let is_key = sender.check_domain(question.domain()).is_ok() && is_used(&doors.node.rules(), question.domain(), key);
+    let is_key =
+        sender.check_domain(question.domain()).is_ok() && is_used(&http_state.node.rules(), question.domain(), key);
     if is_key && question.domain.is_some() {
         return None;
     }
@@ -38,11 +39,11 @@ pub(super) async fn explain(doors: &Doors, sender: &Sender, question: &Question)
     let wanted = if key == "route" { BindingRef::Route(name) } else { BindingRef::Name(name) };
     let subject = if key == "route" { format!("binding for the route {value}") } else { format!("binding {value}") };
     let not_found = |code, text| Some(Ok(answer::error(StatusCode::NOT_FOUND, code, text)));
-    match doors.node.limiter().binding(&wanted, DECISION_DEADLINE).await {
+    match http_state.node.limiter().binding(&wanted, DECISION_DEADLINE).await {
         Ok(BindingLookup::Found(binding)) if sender.check_domain(&binding.domain).is_ok() => {
             let given = question.entries[..at].iter().chain(&question.entries[at + 1..]).collect();
             let route = Some(value.as_str()).filter(|_| key == "route");
-            Some(explain_found(doors, sender, question, &binding, &GivenValues { given, route }).await)
+            Some(explain_found(http_state, sender, question, &binding, &GivenValues { given, route }).await)
         }
         Ok(_) if is_key => None,
         // The same answer whether or not another domain has it.
@@ -84,7 +85,7 @@ fn object_name(text: &str) -> Option<PolicyName> {
 }
 
 async fn explain_found(
-    doors: &Doors,
+    http_state: &HttpState,
     sender: &Sender,
     question: &Question,
     binding: &Binding,
@@ -97,7 +98,7 @@ async fn explain_found(
     }
     values.check(binding).map_err(bad_request)?;
     let Descriptor { entries, whole_paths, .. } =
-        values.descriptor(binding, doors.node.feature_level()).map_err(bad_request)?;
+        values.descriptor(binding, http_state.node.feature_level()).map_err(bad_request)?;
     // The values are bounded already, and the stand-in for a long one is longer than a check may send.
     let keys = entries.iter().map(|(key, _)| Entry { key: key.to_string(), value: String::new() }).collect();
     let hits = question.hits;
@@ -108,9 +109,9 @@ async fn explain_found(
         descriptor.entries.clone_from(&entries);
         descriptor.whole_paths = whole_paths;
     }
-    check_paths(&doors.node, &request)
+    check_paths(&http_state.node, &request)
         .map_err(|too_long| bad_request(format!("binding {name} denies the request: {too_long}")))?;
-    explain_request(doors, sender, request, |answer, rules| {
+    explain_request(http_state, sender, request, |answer, rules| {
         answer.summary.extend(about_empty_values(&entries));
         answer.binding = Some(describe(binding, &entries, rules, sender));
     })

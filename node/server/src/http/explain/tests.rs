@@ -247,7 +247,7 @@ async fn token_with_a_domain_gets_answers_that_depend_on_no_other_domain() {
         request.headers_mut().insert("authorization", "Bearer secret".parse().unwrap());
         request
     };
-    let routes = alone.doors.data_routes(&access).layer(axum::middleware::map_request(with_token));
+    let routes = alone.http_state.data_routes(&access).layer(axum::middleware::map_request(with_token));
     let fill = async |domain: &str, keys: &[&str]| {
         for (number, key) in keys.iter().enumerate() {
             let limits = json!([{"name": "day", "algorithm": "FixedWindow", "limit": 5, "window": "24h"}]);

@@ -12,7 +12,7 @@ use quorate_node_platform::long_work;
 
 use super::answer::{HandlerResult, PathParts, bad_request};
 use super::query::{BadEncoding, parameter, parameters};
-use super::{SharedDoors, answer};
+use super::{SharedHttpState, answer};
 
 const LISTED_DEFAULT: usize = 100;
 const LISTED_MAX: usize = 1000;
@@ -23,10 +23,10 @@ const COMPARED_MAX: usize = 10_000;
 
 /// `GET /v1/overrides/{ns}/{name}`
 pub(super) async fn get(
-    State(doors): SharedDoors,
+    State(http_state): SharedHttpState,
     PathParts((namespace, name)): PathParts<(String, String)>,
 ) -> Response<Body> {
-    let rules = doors.node.rules();
+    let rules = http_state.node.rules();
     let name = PolicyName { namespace, name };
     if let Some(stored) = rules.overrides().find(&name) {
         return answer::json(StatusCode::OK, &view(&rules, &stored));
@@ -36,16 +36,16 @@ pub(super) async fn get(
 }
 
 /// `GET /v1/overrides`: one page, ordered by name.
-pub(super) async fn list(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
+pub(super) async fn list(State(http_state): SharedHttpState, RawQuery(query): RawQuery) -> HandlerResult {
     let query = ListQuery::parse(query.as_deref()).map_err(bad_request)?;
     // A filter may pass over all overrides.
-    Ok(long_work(|| answer::json(StatusCode::OK, &page(&doors.node.rules(), &query))))
+    Ok(long_work(|| answer::json(StatusCode::OK, &page(&http_state.node.rules(), &query))))
 }
 
 /// `GET /v1/overrides:digests`: what an owner has in each namespace, so that it can find differences without a list.
-pub(super) async fn digests(State(doors): SharedDoors, RawQuery(query): RawQuery) -> HandlerResult {
+pub(super) async fn digests(State(http_state): SharedHttpState, RawQuery(query): RawQuery) -> HandlerResult {
     let owner = owner(query.as_deref()).map_err(bad_request)?.unwrap_or(Owner::Direct);
-    let rules = doors.node.rules();
+    let rules = http_state.node.rules();
     let namespaces = rules.overrides().digests(owner).map(|(namespace, digest)| {
         let count = digest.count;
         let expired = digest.expired;
@@ -53,7 +53,7 @@ pub(super) async fn digests(State(doors): SharedDoors, RawQuery(query): RawQuery
         (namespace.to_owned(), NamespaceDigest { count, expired, digest })
     });
     let digests = OverrideDigests {
-        cluster_id: doors.cluster_id(),
+        cluster_id: http_state.cluster_id(),
         revision: rules.overrides().revision(),
         namespaces: namespaces.collect(),
     };

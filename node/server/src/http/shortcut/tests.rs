@@ -14,7 +14,7 @@ async fn shortcut_takes_the_requests_that_the_router_would_let_pass_and_no_other
         Tokens::line("reader", "read", "reader-token", &[]),
     ];
     let tokens = watch::channel(Arc::new(Tokens::parse(&lines.join("\n")).unwrap())).1;
-    let shortcut = Shortcut::new(&alone.doors, &Access::new(Some(tokens), true));
+    let shortcut = Shortcut::new(&alone.http_state, &Access::new(Some(tokens), true));
     let origin = Origin { place: PeerAddress::Remote(([127, 0, 0, 1], 1).into()), certificate: None };
     let increment = "/rate/increment?client_id=a";
     let authorize = "/v1/authorize?domain=default";

@@ -2,7 +2,7 @@
 
 /// What is stored already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Novelty {
+pub(crate) enum NewAccountPart {
     /// Its newest period, with these bounds.
     None,
     /// Its newest period, with an estimated end that the request corrects.
@@ -15,7 +15,7 @@ pub(crate) enum Novelty {
     Adoption { end: u64 },
 }
 
-impl Novelty {
+impl NewAccountPart {
     pub fn is_new_account(self) -> bool {
         matches!(self, Self::Account | Self::Adoption { .. })
     }
