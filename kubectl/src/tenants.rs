@@ -16,7 +16,7 @@ pub fn hint(command: &Command, error: &Failure) -> Option<String> {
     matches!(error.cause, Cause::NoPods | Cause::Forbidden { is_about_pods: true, .. }).then(|| {
         format!(
             "If another team runs the cluster, ask it for a token with the role {role} for your domain, and run:\n  \
-             ratelimiter {words} --server CLUSTER.ITS-NAMESPACE:20001 --token-file FILE\n\
+             ratelimiter {words} --server CLUSTER.ITS-NAMESPACE:8080 --token-file FILE\n\
              See docs/guides/security-kubernetes.md#inspect-a-shared-cluster-as-a-tenant"
         )
     })
@@ -36,7 +36,8 @@ mod tests {
         let list = "Error from server (Forbidden): pods is forbidden: User \"a\" cannot list resource \"pods\"";
         let exec = "pods \"edge-0\" is forbidden: User \"a\" cannot create resource \"pods/exec\"";
         for error in &[no_pods("edge"), Failure::of_kubectl(list), Failure::of_kubectl(exec)] {
-            assert!(hint("quorate accounts edge teams", error).unwrap().contains("ratelimiter accounts"), "{error}");
+            let command = "ratelimiter accounts NAMESPACE/POLICY --server CLUSTER.ITS-NAMESPACE:8080 ";
+            assert!(hint("quorate accounts edge teams", error).unwrap().contains(command), "{error}");
             assert_eq!(hint("quorate transfer edge", error), None);
         }
         assert_eq!(hint("quorate explain edge alice", &Failure::of_kubectl("edge-0: no leader")), None);
