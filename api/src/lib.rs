@@ -11,6 +11,26 @@
 //! developers go into plain comments.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   files  # directories with policies, overrides and bindings
+//   binding_warnings overrides sets
+//     # likely mistakes in bindings; types of the HTTP API for overrides; request bodies with many objects
+//   override_mistakes  # overrides that share a counter by surprise, and the warnings about their accounts
+//   account_warnings  # edits that retire accounts or make overrides invalid, and overrides that surprise on accounts
+//   document hidden unreachable warnings
+//     # one policy or override as text; overrides that others hide; limits that a more general policy hides; likely
+//     # mistakes
+//   replaced_limits  # what a client loses when one override takes precedence over another
+//   accounts conditions convert http locks usage
+//     # whether conditions imply or exclude each other; from a spec to the types of limits, with all rules; types of
+//     # the HTTP API
+//   bindings body costs received_error
+//     # types of the HTTP API for bindings; JSON requests; their costs in units; errors of nodes of any release
+//   error_body spec tree
+//     # error responses; the specs of policies, overrides and bindings, and their schemas; YAML and JSON within bounds
+//   duration error error_code hex_id owners text
+//     # durations, errors that name a field, codes of errors, ids as text, schemas of owners, encodings and comments
+
 pub mod account_warnings;
 pub mod accounts;
 mod binding_warnings;

@@ -5,6 +5,10 @@
 
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   authority issued  # issues certificates; reads them
+//   fingerprint gossip_key identity  # which files a node has loaded; new gossip keys; whom a certificate names
+
 mod authority;
 mod fingerprint;
 mod gossip_key;

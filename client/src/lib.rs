@@ -27,6 +27,31 @@
 //! [`Check::exactly_once`] and [`Check::id`] make a check repeatable, and reservations, reports and locks always
 //! are.
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   layer  # the tower layer
+//   client  # the client and its settings
+//   accounts events lock reservation reset  # the calls about each of these
+//   deciding  # checks and reports; what applies without a decision, and who learns of it
+//   calls decision_body download  # repeats requests until a node answers; reads a decision; a streamed response
+//   probes  # background requests that find the end of a silence or an outage
+//   transport  # one attempt at one node
+//   combined request  # sends collected checks; a request and how it may be sent
+//   connection  # one exchange with one node
+//   pool  # the connections of one runtime
+//   combiner  # which checks share a request
+//   reply  # each check's part of a combined response
+//   answer  # what one node responded
+//   credential_files nodes report settlement
+//     # files that are read again; which node is next; what was spent; what a reservation used
+//   check hook notice origin tls  # what to ask; what the hook gets; what happens to a lock; endpoints; trusted CAs
+//   address error mistakes wait
+//     # keys by address; errors and their codes; warnings about amounts that were not charged; the rounds of a long
+//     # wait
+//   activity outage throttle  # closing and work in flight; wakes calls in an outage; how often a warning is logged
+//   clock completeness credentials decision encoding key outage_state period
+//     # deadlines; whether a list is whole; tokens; decisions; durations and URLs; hashed keys; when an outage is
+//     # known; periods of accounts
+
 mod accounts;
 mod activity;
 mod address;

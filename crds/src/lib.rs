@@ -4,6 +4,18 @@
 //! What a node reads too, such as the spec of a policy, is in [`quorate_api`]. The crate does no I/O.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   from_api_server  # reads resources whose definitions are newer or older
+//   cluster quota_binding quota_override quota_policy  # RateLimitCluster; QuotaBinding; QuotaOverride; QuotaPolicy
+//   cluster_security cluster_service cluster_settings binding_status cluster_status policy_status
+//     # who may connect; Services; settings of nodes; what the operator reports
+//   warnings  # what may not work as intended in an accepted object
+//   cluster_backup  # backups and restores
+//   cluster_metadata cluster_pods  # labels and annotations; pods
+//   capacity_status conditions pod_schemas
+//     # counters and volumes; conditions of all resources; bounded schemas of Kubernetes types
+//   quantity reason  # quantities as in a pod; reasons of conditions
+
 pub mod binding_status;
 pub mod capacity_status;
 pub mod cluster;

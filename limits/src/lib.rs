@@ -13,6 +13,25 @@
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 #![deny(clippy::float_arithmetic)]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   machine  # applies batches, the only way to change the state; writes and reads snapshots; restores
+//   keys reservations
+//     # counters that the caller defines; reserves, settles, renews and leases; requests with an idempotency key;
+//     # reports
+//   accounts
+//     # adjusts and settles accounts, stores their plans, writes their events; reads periods, statements and
+//     # adjustments
+//   state  # everything that the log determines
+//   decide  # evaluates a request, and lists the changes that it would make
+//   tables
+//     # counters and their algorithms, accounts and events, statements, ids of reports, policies, overrides and the
+//     # matcher, reservations, queues for slots, keyspaces
+//   log  # commands, outcomes, their encoding, and sessions
+//   client_names locks members policy
+//     # names of the bucket API; locks; current, leaving and former members; a valid policy, an override and a request
+//   base  # time and date, codec, settings, feature levels, the memory share of each domain
+//   bugs  # only for tests: deliberate bugs
+
 mod accounts;
 mod base;
 #[cfg(feature = "testing")]

@@ -6,6 +6,10 @@
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 #![deny(clippy::float_arithmetic)]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   planner  # chooses the next change of the membership
+//   observation wait_reason  # what the leader observes; why a change has to wait
+
 mod observation;
 mod planner;
 mod wait_reason;

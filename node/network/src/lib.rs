@@ -5,6 +5,10 @@
 //! limits, Raft or the disk.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   gossip transport  # which nodes are alive; frames over TCP
+//   name_cache security  # the last addresses of DNS names; TLS, tokens, gossip encryption
+
 pub mod gossip;
 pub mod name_cache;
 pub mod security;

@@ -8,6 +8,15 @@
 //! the Redis protocol, flags or environment variables.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   node  # assembles the modules below
+//   admission membership  # from requests to decisions; joining, voting and leaving
+//   consensus  # openraft behind our own interface
+//   peers  # messages between nodes
+//   pacer probe  # when to send; lets the simulation observe the state
+//   backup_file built_in_policies span  # the backup format; default policies; spans of traces
+//   bugs  # only for tests: deliberate bugs
+
 pub mod admission;
 pub mod backup_file;
 #[cfg(feature = "testing")]

@@ -9,6 +9,20 @@
 //! This crate must not know openraft, flags or environment variables.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   open_files resp  # the budget of file descriptors; the Redis protocol
+//   connections  # HTTP/1 and HTTP/2
+//   ext_proc  # Envoy's external processing
+//   rls  # Envoy's rate limit service
+//   http  # routes and the web UI
+//   accept caller template
+//     # accepts and drains connections; gets and counts decisions; makes a descriptor from a list of keys
+//   address_list gateway_value headers listener metrics
+//     # X-Forwarded-For; long values; rate limit headers; ports and sockets; Prometheus
+//   access  # authentication and authorization
+//   half_close read_in_turns request_body request_bounds request_span response_body write_together
+//     # size limits, spans, socket handling
+
 mod accept;
 pub mod access;
 mod address_list;

@@ -4,6 +4,19 @@
 //! and snapshots are bytes here: this crate must not know limits, openraft or the network.
 #![allow(missing_docs, reason = "nobody outside this repository imports it; docs state what a name does not")]
 
+// Layers: a module uses only those listed below its own line. A test checks this.
+//   folder read_only salvage  # opens and locks a data directory; reads that of a stopped node; reads a damaged log
+//   file_log  # the log and its writer thread
+//   disk_space log_queue log_tail  # free space; changes that wait for the disk; recovery at a start
+//   folder_watch log_content mark_writer
+//     # notices a lost directory; what the records amount to; flushes the mark in the background
+//   address_file archive chunk_deletion chunk_writer file_identity file_snapshot flushed_mark
+//     # each writes or removes one kind of file
+//   layout log_index log_replay replace_file
+//     # names of files; where entries are; which record may follow which; atomic replacement
+//   error file_system flushes identity log_codec
+//     # errors; every call that changes the disk; times of flushes; a node's id; records as bytes
+
 use std::fmt;
 use std::io;
 use std::ops::Range;

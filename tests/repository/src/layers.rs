@@ -1,11 +1,10 @@
-//! The layers that ARCHITECTURE.md defines are those of the code.
+//! The layers that each crate's `lib.rs` lists are those of its code.
 
 use crate::architecture::{layers, violations};
 use quorate_harness::files::{repository_path, repository_text};
 
 #[test]
 fn crates_have_no_cycles_and_use_lower_layers_only() {
-    let page = repository_text("ARCHITECTURE.md");
     let crates = [
         "limits",
         "membership",
@@ -22,7 +21,8 @@ fn crates_have_no_cycles_and_use_lower_layers_only() {
         "operator",
     ];
     let found = crates.iter().flat_map(|name| {
-        let found = violations(&repository_path(name).join("src"), &layers(&page, name).unwrap());
+        let listed = layers(&repository_text(&format!("{name}/src/lib.rs")));
+        let found = violations(&repository_path(name).join("src"), &listed);
         found.into_iter().map(move |violation| format!("{name}: {violation}"))
     });
     let found: Vec<_> = found.collect();

@@ -1,4 +1,4 @@
-//! Compares the imports, paths and methods of a crate with the layers that ARCHITECTURE.md defines for it.
+//! Compares the imports, paths and methods of a crate with the layers that its `lib.rs` lists.
 //!
 //! A module may use only modules of lower layers, and the modules within a folder must not form a cycle. Paths to a
 //! module's own parents and children do not count: `super::` is how the parts of one module share its types.
@@ -16,13 +16,12 @@ use source::{Name, implementations, uses};
 /// The layers of a crate from top to bottom, each with the names of its top-level modules.
 pub type Layers = Vec<BTreeSet<String>>;
 
-/// The layers in the code block that begins with `` ```layers NAME ``. The text after a `#` is for readers.
-pub fn layers(page: &str, name: &str) -> Result<Layers, String> {
-    let begin = format!("```layers {name}\n");
-    let (_, block) = page.split_once(&begin).ok_or_else(|| format!("ARCHITECTURE.md has no block {begin:?}"))?;
-    let lines = block.lines().take_while(|line| *line != "```");
+/// The layers in the comment that begins with `// Layers:`. The text after a `#` is for readers.
+pub fn layers(source: &str) -> Layers {
+    let comment = source.lines().skip_while(|line| !line.starts_with("// Layers:")).skip(1);
+    let lines = comment.map_while(|line| line.strip_prefix("//"));
     let names = lines.map(|line| line.split('#').next().unwrap_or_default().split_whitespace().map(str::to_owned));
-    Ok(names.map(Iterator::collect).collect())
+    names.map(Iterator::collect).collect()
 }
 
 /// Everything in the sources below `src` that contradicts the layers, one message each.

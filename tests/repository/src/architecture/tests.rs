@@ -10,8 +10,7 @@ fn found(files: &[(&str, &str)]) -> Vec<String> {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
-    let page = "```layers small\nupper  # decides\nlower  # knows nothing\n```\n";
-    violations(src.path(), &layers(page, "small").unwrap())
+    violations(src.path(), &layers("// Layers:\n//   upper\n//     # decides\n//   lower  # knows nothing\n\n// other"))
 }
 
 #[test]
