@@ -91,7 +91,7 @@ static_resources:
     typed_extension_protocol_options:
       envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
-        # A node accepts 200 calls on a connection. With this, Envoy opens another one for more.
+        # A node limits the calls on one connection. With this, Envoy opens another one in time.
         explicit_http_config: {http2_protocol_options: {max_concurrent_streams: 200}}
     health_checks:
     - {timeout: 1s, interval: 1s, no_traffic_interval: 1s, unhealthy_threshold: 2, healthy_threshold: 1, grpc_health_check: {}}
