@@ -22,23 +22,31 @@ paths:
       - {url: 'http://127.0.0.1:20101', description: Admin port}
       security: &read [{token: [read]}, {}]
       description: |
-        The list reflects everything that was acknowledged before the request, so it needs a leader. An account that exists for
-        as long as you read the pages appears exactly once.
+        The list reflects everything that was acknowledged before the request, so it needs a leader. When you read several pages,
+        each account appears exactly once, unless it is created or deleted meanwhile.
 
-        With `endedAfter`, `endedBy` or both, it lists the ended periods with `endedAfter < end <= endedBy` instead. Such a
-        list says whether it is [complete](../accounts.md#statements): JSON in `complete`, `pending` and `lost`, and both formats
-        in headers. For an invoice, send `complete=true` and check that nothing is lost.
+        To list ended periods instead of open ones, give `endedAfter`, `endedBy` or both. You get the periods with
+        `endedAfter < end <= endedBy`. In UTC, March's period ends at midnight on 1 April, so March's invoice needs
+        `endedAfter=2027-03-01T00:00:00Z&endedBy=2027-04-01T00:00:00Z`.
+
+        A list of ended periods says whether it is [complete](../accounts.md#statements). JSON has the fields `complete`,
+        `pending` and `lost`, and both JSON and CSV have the same information in headers. For an invoice, send `complete=true` and
+        check that `lost` gives no reason.
 
         CSV is streamed, with a column `client.KEY` for each key, and then
         `name,unit,start,end,limit,granted,used,reserved,overage,final`. Names are [escaped](../http.md#csv), so use JSON if you
-        need them unchanged. The node aborts the response if the export fails, or if periods are lost during an export that
-        began as complete. HTTP clients then report an error.
+        need them unchanged.
 
-        `key.KEY` selects every period whose client has that value, also [retired](../accounts.md#retired-accounts) ones with further keys.
+        If a CSV export fails partway, the node aborts the response, so your HTTP client reports an error. The node also aborts if
+        it has sent `Quorate-Complete: true`, and periods are then lost during the export.
 
-        If the query names all `countBy` keys, that client's periods come first. Its open periods include usage from before the
-        policy had `accounts`. The node then scans all accounts for retired periods with additional keys, about 4,000 accounts
-        per page. A later page may therefore be empty and still have `next`.
+        To filter by client, add a parameter such as `key.team=search`. The filter also finds
+        [retired](../accounts.md#retired-accounts) periods with more keys, for example from a time when the policy counted by
+        `team` and `user`.
+
+        If you give a value for every `countBy` key, the list starts with that one client's periods. The open periods then include
+        usage from before the policy had `accounts`. To find the client's retired periods with more keys, the node goes on to scan
+        all accounts, about 4,000 per page. A later page may therefore be empty and still have `next`.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       - name: endedAfter
@@ -64,9 +72,10 @@ paths:
       - name: top
         in: query
         description: >-
-          Only this many periods, those nearest to their limits first and retired ones last. A balance counts from its latest
-          grant. A balance that pays for an overflow is listed after the other limits, unless it has overage. If the query names
-          one client, retired periods with further keys are left out. Not with `after` or `limit`.
+          Only this many periods, those nearest to their limits first and retired ones last. A balance is ranked by how much was
+          used since its latest grant. A balance that another limit names in `overflowTo` is listed after the other limits, unless
+          it has overage. If the query names one client, retired periods with further keys are left out. Not with `after` or
+          `limit`.
         schema: {type: integer, minimum: 1, maximum: 1000}
       - &after
         name: after
@@ -133,10 +142,14 @@ paths:
       - {url: 'http://127.0.0.1:20101', description: Admin port}
       security: &adjust [{token: [adjust]}, {}]
       description: |
-        The query names all `countBy` keys, with the values as the list shows them: a network, not one of its addresses. The
-        client's events stay, and the ids of its adjustments stay used.
+        Name the client with one parameter for each `countBy` key, such as `key.team=search`. Write the values as the list of
+        accounts shows them. If the policy counts by subnet, give the subnet, not an address in it.
 
-        The call also deletes every retired account that has all the given keys, whatever other keys it has. The
+        The client's events are not deleted. The cluster also remembers the ids of the client's adjustments, so a retried
+        adjustment is not applied again.
+
+        The call also deletes the client's [retired accounts](../accounts.md#retired-accounts), even those with more keys. If the
+        policy once counted by `team` and `user`, `key.team=search` deletes the retired accounts of all users of that team. The
         node that gets the request logs each deleted period with its figures.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
@@ -163,8 +176,9 @@ paths:
         The list has every [adjustment](../accounts.md#adjustments) that is still kept, in no particular order. An adjustment of
         a deleted client has no `client`, so no `key.KEY` selects it.
 
-        `endedAfter` and `endedBy` select by the end of the adjusted period, even if that is still open. An adjustment without
-        an `end`, such as that of a balance, is selected if `endedAfter <= time < endedBy`.
+        `endedAfter` and `endedBy` refer to the end of the period that was adjusted, even if that period is still open. For
+        example, a monthly grant made on 10 March is selected by the period's end, 1 April. A balance has no end. An adjustment
+        without an `end` is selected by its own `time` instead, if `endedAfter <= time < endedBy`.
 
         CSV is streamed, with a column `client.KEY` for each key, and then
         `id,name,time,by,grant,used,note,start,end,before.limit,before.planLimit,before.granted,before.used,before.reserved,refund,before.drawn`.
@@ -251,9 +265,12 @@ paths:
       servers: *both
       security: *read
       description: |
-        An [event](../accounts.md#events) says that an account has reached a threshold. Events of domains that the token does not
-        list are left out, and so are those that `policy` or `key.KEY` does not select. The cursor also moves past the omitted
-        events, so keep one cursor for each filter. Give the values as events show them: a network, not one of its addresses.
+        An [event](../accounts.md#events) says that an account has reached a threshold. You get only the events of domains that
+        your token may use.
+
+        You can filter events with `policy` and `key.KEY`. Write the values as events show them. If the policy counts by subnet,
+        give the subnet, not an address in it. The cursor in `next` also moves past the events that your filter omits, so keep a
+        separate cursor for each filter.
       parameters:
       - name: policy
         in: query

@@ -6,11 +6,11 @@ tag:
     These routes read and write [QuotaBindings](../bindings.md). Gateways use a binding through
     [its authorization route](gateways.md#get-v1bindingsnamespacenameauthorize) or Envoy's external processing.
 
-    Reads return the state that **this node** has applied, and never wait for a leader. Nodes do not store `clusterRef` and
-    `failOpen`.
+    Reads return the state that **this node** has applied, and never wait for a leader. A binding that you read lacks `clusterRef`
+    and `failOpen`, because nodes do not store these fields.
 
-    Bindings share the revision of the policies: a change of either increases it. A member has a binding once its
-    `appliedRevision` in [`GET /v1/cluster`](cluster.md#get-v1cluster) has reached the binding's `revision`.
+    Bindings and policies share one revision number, which rises when either changes. A member has applied a binding once the
+    member's `appliedRevision` in [`GET /v1/cluster`](cluster.md#get-v1cluster) has reached the binding's `revision`.
 
 paths:
   /v1/bindings:
@@ -87,7 +87,7 @@ paths:
       security: *policy
       description: |
         **For a day, requests for the deleted binding pass uncounted. After that they are refused**, so remove the binding from
-        the gateway in that time. The same holds for a route that leaves its binding.
+        the gateway in that time. The same holds for a route that you remove from a binding.
       responses:
         '200':
           description: The binding was deleted, or did not exist.

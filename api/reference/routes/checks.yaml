@@ -36,18 +36,23 @@ paths:
 
         ### Waiting
 
-        With `"wait":"30s"`, a single check waits for quota instead of being denied. It shares the
-        [queue and the rules of reservations](reservations.md#waiting-for-quota), but never waits for slots. Each node serves
-        its waiting checks in order. A node that stops answers its waiting requests with 503 `not_ready`, even if they fail
-        open: send them to another node.
+        With `"wait":"30s"`, a single check waits for quota instead of being denied. It joins the same queue as waiting
+        reservations, and follows [the same rules](reservations.md#waiting-for-quota), but never waits for concurrency slots. Each
+        node serves its waiting checks in order.
+
+        When a node shuts down, its waiting requests get 503 `not_ready`, even if their policies fail open. Send these requests
+        again to another node.
 
         A retry with the same `id` may have another `wait`. `0s` is the same as no `wait`.
 
         ### Refunds
 
-        Negative `hits` return used hits, but not those of an open [reservation](reservations.md). The hits of a reservation
-        made in the last 3 % of the previous window may be withheld from a refund too. Nodes that have just
-        denied the client see a refund within 80 ms.
+        To give used hits back to a client, send a check with negative `hits`. A node that has just denied the client may keep
+        denying it for up to 80 ms after the refund.
+
+        A refund does not return hits that an open [reservation](reservations.md) holds. This can include a reservation from the
+        last 3 % of the previous window, about 2 s of a one-minute window. The refund may then be smaller by that reservation's
+        hits.
 
         ### Batch requests
 
@@ -63,9 +68,9 @@ paths:
         decision is an error; the other checks are not affected. If one check is malformed or forbidden, the whole batch is
         rejected and nothing is charged.
 
-        Some checks may be decided later than others if policies change at that moment, or if a check waits for
-        [leases](../policies.md#consistency). A batch with more than about 1,700 counters takes up to 8 round trips to the leader,
-        and other requests are decided in between.
+        A batch is not always decided in one step. Some of its checks may be decided later if policies change at that moment, or
+        if a check waits for other nodes to return [leased quota](../policies.md#consistency). A batch with more than about 1,700
+        counters takes up to 8 round trips to the leader, and other requests are decided in between.
 
         ### Combined checks
 
@@ -82,12 +87,14 @@ paths:
         All checks share one round trip to the leader. A check that would keep the others waiting gets `{"resend":true}` instead
         of a response: nothing was charged, so send it in a request of its own. That happens to a check that
 
-        * meets a change of policies, overrides or period, or needs quota that other nodes have [leased](../policies.md#consistency);
-        * has more than about 400 counters, or follows checks that have about 13,000 together;
+        * arrives just as policies or overrides change or a calendar period ends, or needs quota that other nodes have
+          [leased](../policies.md#consistency);
+        * uses more than about 400 counters, or comes after checks that together use about 13,000 counters;
         * arrives while the node cannot decide it yet, or the leader's disk is full;
         * fails closed while the leader does not answer, and another check of the request fails open.
 
-        If the request as a whole gets a 4xx status, nothing was charged. The header `Idempotency-Key` gets 400.
+        If the combined request as a whole gets a 4xx status, none of its checks was charged. A combined request with the header
+        `Idempotency-Key` gets 400, so give each check its own `id` instead.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
       - name: Quorate-Timeout

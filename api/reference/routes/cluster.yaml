@@ -34,8 +34,8 @@ paths:
       security: &member [{token: [member]}, {}]
       description: |
         The body lists the initial members with their ids; [`GET /v1/cluster`](#get-v1cluster) on each node returns its id as
-        `node`. Send the request to any one of them. That node asks the others to promise that they will join. Each stores its
-        promise on disk, and the cluster starts only if all of them do.
+        `node`. Send the request to any one of these members. That node asks the others to promise that they will join. Each node
+        stores its promise on disk, and the cluster starts only if all nodes have promised.
 
         ```console
         $ curl 127.0.0.1:20102/v1/cluster/bootstrap -d '{"members":[{"id":"2dfea52a57329db0","name":"node-1"},{"id":"a87090a66d010e19","name":"node-2"},{"id":"cecf1457ae755dd2","name":"node-3"}]}'
@@ -122,7 +122,7 @@ paths:
         in: query
         description: |
           Another node will take the member's place. If only two members remain, both keep voting until a third has joined.
-          To stay at two members, repeat the call without it.
+          To stay at two members, repeat the call without `replace`.
         schema: {type: boolean, default: false}
       responses:
         '200':
@@ -186,7 +186,8 @@ paths:
       servers: *admin
       security: *member
       description: |
-        `ratelimiter backup` also verifies the [backup](../../guides/backup.md), and leaves no partial file.
+        The command `ratelimiter backup` calls this route for you. It also verifies the [backup](../../guides/backup.md), and
+        leaves no partial file if the download fails.
       parameters:
       - name: stale
         in: query

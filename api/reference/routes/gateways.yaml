@@ -7,12 +7,12 @@ tag:
     on the status code. Each call charges one hit. See the guides for [nginx](../../guides/nginx-and-traefik.md),
     [Traefik](../../guides/nginx-and-traefik.md#traefik) and [Envoy](../../guides/envoy.md#ext_authz-over-http).
 
-    Both routes accept any method and any path suffix, because gateways pass on those of the original request. They ignore the
-    body.
+    Both routes accept any method and any path suffix, because gateways pass on the method and path of the original request. They
+    ignore the body.
 
-    Only the gateway's configuration can set the parameters, never its clients. If the path has a suffix (`/v1/authorize/…`),
-    the node ignores the query string, because the gateway copied it from the client's request. Nothing after `uri=` is parsed
-    as a parameter.
+    A gateway's clients cannot inject query parameters such as `domain`; only the gateway's configuration sets them. If the path
+    has a suffix (`/v1/authorize/…`), the node ignores the query string, because the gateway copied it from the client's request.
+    Nothing after `uri=` is parsed as a parameter.
 
 paths:
   /v1/authorize:
@@ -57,17 +57,20 @@ paths:
         | `uri` | the path without its query, as the gateway sent it: in the path suffix, the parameter `uri`, or the header `X-Forwarded-Uri`. It can be longer than 256 bytes |
 
         With `AUTHORIZE_DESCRIPTORS=client_id=header:X-Client-Id,path=uri`, a policy can match a prefix of `path` and count by
-        `client_id`. Do not count by values that the client can choose. One path has many spellings (`/a`, `//a`, `/%61`), so
-        match it with a `template`. Set the header in the component that authenticates the client.
+        `client_id`. Do not count by values that the client can choose. Let the component that authenticates the client set
+        `X-Client-Id`. A client can also spell one path in many ways (`/a`, `//a`, `/%61`), so match paths with a `template`.
 
-        Each proxy appends the address of its peer to `X-Forwarded-For`, and the client can write anything before that. So count
-        from the right, and list the key in the policy's [`addresses`](../policies.md#ip-addresses). The guides for
+        Each proxy appends the address of its peer to `X-Forwarded-For`, and the client can write anything before that. So choose
+        an entry by its position from the right, as in `header:X-Forwarded-For:-1`, and list the key in the policy's
+        [`addresses`](../policies.md#ip-addresses). The guides for
         [Envoy](../../guides/envoy.md#count-by-address-behind-a-load-balancer) and
-        [nginx and Traefik](../../guides/nginx-and-traefik.md#count-by-address-behind-a-load-balancer) give the position. Without a
-        position, a list is counted as one string, a header with several lines is refused, and the log has a warning.
+        [nginx and Traefik](../../guides/nginx-and-traefik.md#count-by-address-behind-a-load-balancer) say which position to use.
 
-        A header value is not decoded. The client `ann+a@x.org` in a header is `client_id=ann%2Ba@x.org` in the query of
-        [`/rate/increment`](rate.md#post-rateincrement).
+        If you read `X-Forwarded-For` without a position, the node counts the whole list of addresses as one string, and logs a
+        warning. It refuses a request in which the header has several lines.
+
+        The node URL-decodes queries, but not headers. So the header value `ann+a@x.org` names the same client as
+        `client_id=ann%2Ba@x.org` in the query of [`/rate/increment`](rate.md#post-rateincrement).
       parameters:
       - name: domain
         in: query
@@ -134,8 +137,9 @@ paths:
         | was deleted within the last day | 200; nothing is counted |
         | does not exist | `deny_status` and `X-RateLimit-Decision: refused` |
 
-        A node that lacks the binding first confirms with the leader that it is up to date. If that takes more than 2 seconds, the
-        response has `X-RateLimit-Decision: unavailable`.
+        If a node does not know the binding, the binding may have just been created. So before it refuses the request, the node
+        asks the leader whether it has missed a change. If that takes more than 2 seconds, the response has
+        `X-RateLimit-Decision: unavailable`.
       parameters:
       - $ref: '#/components/parameters/GatewayDenyStatus'
       - $ref: '#/components/parameters/GatewayUri'

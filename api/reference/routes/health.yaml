@@ -44,9 +44,9 @@ paths:
         {"reason":"this node has not joined a cluster yet: it sees 1 of the 3 nodes that bootstrap the cluster","status":"not ready","code":"not_joined"}
         ```
 
-        Once ready, a node stays ready until it drains, leaves the cluster or loses its data directory. Losing the leader does **not** make it unready: the
-        node still responds, and otherwise the load balancer would remove all nodes at once. Use the [metrics](../metrics.md) to
-        detect a missing leader.
+        Once ready, a node stays ready until it drains, leaves the cluster or loses its data directory. Losing the leader does
+        **not** make it unready: the node still responds. All nodes lose the leader together, so a load balancer would otherwise
+        remove them all. Use the [metrics](../metrics.md) to detect a missing leader.
       responses:
         '200':
           description: The node has caught up with its cluster, and is neither draining nor leaving.
@@ -69,7 +69,8 @@ paths:
       servers: *data-and-health
       security: [{token: [read]}, {}]
       description: |
-        [Metrics](../metrics.md) lists them. The health port needs no token, and omits the metric that names clients.
+        [Metrics](../metrics.md) lists them. The health port needs no token, and omits `requests_by_client`, whose labels name
+        clients.
       responses:
         '200':
           description: The metrics.

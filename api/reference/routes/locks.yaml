@@ -30,9 +30,11 @@ paths:
         position, even on another node. A lock that is granted after a wait may have only 3 s or less left, as
         `expiresInSeconds` shows, so renew it before you start work.
 
-        A retry never raises a holder's `permits`. If a holder retries with `permits` below the current number of holders, it
-        gets 409 but keeps the lock. A request also gets 409 if the same `owner` and `id` are already waiting with different
-        `permits`.
+        With `permits` above 1, several clients can hold the lock at a time. Send the same `permits` in every retry.
+
+        * If a holder retries with a higher `permits`, its earlier number still applies.
+        * If a holder retries with `permits` below the current number of holders, it gets 409 but keeps the lock.
+        * If a waiting client retries with the same `owner` and `id` but different `permits`, it gets 409.
       requestBody:
         required: true
         content:
@@ -210,9 +212,10 @@ paths:
         owner's locks or [reservations](reservations.md) has less than 5 s or less than `ttl / 2` left. To renew many owners from
         one process, send the requests concurrently.
 
-        After a restore, this call extends a [restored lock or slot](../../guides/after-restore.md#holders-of-locks-and-slots)
-        only after you have renewed it once individually, with its token or id. Until then it still counts in `renewed`, and its
-        expiry caps `expiresInSeconds`.
+        After you restore a backup, renew each [restored lock or slot](../../guides/after-restore.md#holders-of-locks-and-slots)
+        once individually, with its token or id. Until you do, this call does not extend that lock or slot, although the response
+        counts it in `renewed`. The response's `expiresInSeconds` is then at most the time that the restored lock or slot has
+        left.
       requestBody:
         required: true
         content:

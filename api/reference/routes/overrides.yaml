@@ -153,7 +153,8 @@ paths:
       servers: *admin
       security: *policy
       description: |
-        The body is JSON of at most 16 MiB. A body that is an array, as `jq -s` writes it, is read as `put`.
+        The body is JSON of at most 16 MiB. You can also send a plain array of overrides, as `jq -s` writes it. The node treats
+        the array as the list `put`.
 
         A batch of up to 100 entries and 1 MiB is atomic. A larger batch is validated as a whole, and then written in small
         chunks between decisions. So it **may be partially applied** after a 503, or after a 409 caused by a concurrent write.
@@ -184,7 +185,8 @@ paths:
       servers: *admin
       security: *read
       description: |
-        The operator compares the digests with its resources, and lists only the namespaces that differ.
+        A digest is a hash of a namespace's overrides. The operator compares each digest with that of its QuotaOverride resources,
+        and fetches a namespace's overrides only if the two differ.
 
         ```console
         $ curl '127.0.0.1:20101/v1/overrides:digests?owner=operator'

@@ -116,8 +116,8 @@ paths:
       servers: *admin
       security: *policy
       description: |
-        The owner's policies that the set lacks are deleted, unless it has `"prune":false`. So this call deletes all policies of
-        `api`:
+        The body lists all policies that one [owner](../policies.md#owners) should have. The cluster deletes that owner's other
+        policies, unless the body has `"prune":false`. So this call deletes all policies of the default owner, `api`:
 
         ```console
         $ curl 127.0.0.1:20101/v1/policies:apply -d '{"policies":[]}'
@@ -137,12 +137,17 @@ paths:
         owner's overrides unchanged, unless it has `"overrides":[]`. Likewise, a set with only overrides leaves the policies
         unchanged, unless it has `"policies":[]`.
 
-        The same holds for QuotaBindings, in `policies` or in a list `bindings`. A route can move between two bindings of one set.
+        A set may contain QuotaBindings too, in `policies` or in a separate list `bindings`. They replace the owner's bindings by
+        the same rules as for overrides. In one call, you can remove a route from one binding and add it to another.
 
-        Decisions pause while a set is applied, and the pause grows with the number of changed overrides. There is one
-        exception: a set that changes only overrides, more than 1000 of them, which all match different values of one key. Their
-        order cannot matter, so the cluster writes them in small chunks. For other large imports, use
-        [`POST /v1/overrides:batch`](overrides.md#post-v1overridesbatch).
+        The cluster decides no requests while it applies a set, and the pause grows with the number of changed overrides. So
+        import many overrides with [`POST /v1/overrides:batch`](overrides.md#post-v1overridesbatch) instead.
+
+        The cluster avoids the pause, by writing a set in small chunks, only if all of these hold:
+
+        * The set changes only overrides, and more than 1000 of them.
+        * Each changed override matches a different value of the same key, such as one override per `client_id`. The order of the
+          writes then cannot matter.
       requestBody:
         required: true
         content:

@@ -98,7 +98,10 @@ paths:
         {"remaining_quota":8,"result":true}
         ```
 
-        The result ignores a limit with a `unit` unless that limit is used up, because an increment has no costs.
+        `remaining_quota` says how many more calls of `/rate/increment` would be admitted. Those calls charge no units such as
+        tokens, so a limit with a `unit` affects the result only when it is used up.
+
+        The parameter `consistency` chooses between two kinds of read:
 
         * A `linearizable` read reflects every decision that was acknowledged before the request. The leader answers it after
           confirming that it is still the leader.

@@ -27,13 +27,17 @@ paths:
 
         ### Waiting for quota
 
-        With `wait`, slots are granted in FIFO order. For other limits, each node has its own FIFO queue, and admits the first
-        request when enough quota is available for it. A request whose `wait` ends while it is still behind others is denied. A
-        request is denied immediately if the quota that it needs would not be available within `wait`, even with an empty queue.
-        Requests without `wait` do not queue. A node that stops answers its waiting requests with 503 `not_ready`.
+        With `wait`, a reservation queues for quota instead of being denied. Requests without `wait` do not queue.
 
-        A request may lack quota only because open reservations hold it. `Retry-After` is then at most 5 seconds, and a request
-        with `wait` waits for those reservations to be settled.
+        * Concurrency slots are granted in the order of arrival.
+        * For other limits, each node has its own queue. The node admits the oldest request as soon as there is enough quota for
+          it.
+        * A request is denied if its `wait` ends while it is still behind other requests.
+        * A request is denied immediately if its quota would not be available within `wait`, even with an empty queue.
+        * When a node shuts down, its waiting requests get 503 `not_ready`.
+
+        Sometimes a request would fit, but other open reservations hold the quota. They may soon return part of it, so a denial's
+        `Retry-After` is at most 5 seconds, and a request with `wait` waits for those reservations to be settled.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
@@ -120,11 +124,13 @@ paths:
 
         * Unused hits are refunded if they still count: the window has not ended, or the token bucket has not refilled them yet.
           [Policy changes](../policies.md#how-changes-affect-counters) can prevent a refund in rare cases.
-        * Additional hits are charged now, even beyond the limit. `overdrawn` counts those beyond the limit that applied when the
-          reservation was made. The debt of a [token bucket](../policies.md#tokenbucket) is capped at its burst.
+        * Additional hits are charged now, even beyond the limit. `overdrawn` says how many of these hits exceeded the limit, as
+          the limit was when the reservation was made. The debt of a [token bucket](../policies.md#tokenbucket) is capped at its
+          burst.
         * In an [account](../accounts.md#periods), refunds and additional hits change the period in which the reservation was
           made, even if it has ended. `overdrawn` then counts what is beyond that period's `limit + granted`.
-        * A limit that was deleted or renamed, or whose algorithm changed, counts from zero and is not charged.
+        * If you have deleted or renamed a limit since the reservation, or changed its algorithm, the settlement does not charge
+          that limit. The changed limit counts from zero.
 
         Settling is idempotent: a retry gets the same response. An expired reservation can still be settled for one minute.
       requestBody:
@@ -196,7 +202,8 @@ paths:
       summary: Releases a reservation without settling it.
       security: *hold
       description: |
-        Its hits stay charged, even with `onExpiry: Refund`. To refund all of them, settle it with 0 hits and 0 for each cost instead.
+        The reserved hits stay charged, even with `onExpiry: Refund`. To refund all of them, settle the reservation with 0 hits
+        and 0 for each cost instead.
       responses:
         '200':
           description: The reservation was released, had already ended, or does not exist.

@@ -29,11 +29,12 @@ paths:
 
         ### Explain the request of a binding
 
-        With `binding` or `route`, the request is the one that this [binding](../bindings.md) makes. The other parameters give the
-        values of its keys; write `key.hits=…` for a key with the name of a parameter. Costs default to their `reserve`.
+        To explain a gateway's request, name its [binding](../bindings.md) with `binding`, or its HTTPRoute with `route`. Give the
+        values of the binding's keys as further parameters, as in `?route=shop/api&org=acme`. If a key has the same name as a
+        parameter, such as `hits`, write `key.hits=…`. Each cost defaults to its `reserve` in the binding.
 
-        If the domain's policies use `binding` or `route` as a key, the parameter is an ordinary entry when `domain` is given, or
-        when no such binding exists.
+        Your policies may themselves use a key named `binding` or `route`. The node then treats that parameter as an ordinary
+        descriptor entry in two cases: you also give `domain`, or the value leads to no existing binding.
       parameters:
       - name: client_id
         in: query
@@ -109,9 +110,9 @@ paths:
         [requires tokens](../../guides/security.md#tokens) or serves the [web UI](../../guides/web-ui.md). A name of more than 64
         bytes is shortened to its start, its end and a hash: `START...END#1a2b3c4d`.
 
-        The hits per policy are exact. For the hits per client, a node allocates at most 128 MiB: enough for 2,800 policies that
-        count by one key, or 2,000 that count by two. With more active policies, it tracks clients only for the busiest. Hits
-        that are not attributed to a client are included in `error`.
+        The hits per policy are exact. The hits per client can be off by up to the policy's field `error`. To track clients, a
+        node allocates at most 128 MiB: enough for 2,800 policies that count by one key, or 2,000 that count by two. With more
+        active policies, it tracks clients only for the busiest. Hits that are not attributed to a client are included in `error`.
       parameters:
       - $ref: '#/components/parameters/UsageFormat'
       - $ref: '#/components/parameters/UsageBom'
@@ -132,8 +133,9 @@ paths:
       servers: *both
       security: *read
       description: |
-        It works like [`GET /v1/usage`](#get-v1usage). `error` is at most 1 % of the policy's hits, and 0 as long as each node sees
-        at most 100 clients. It can be larger if the nodes lack the memory to track the clients of all policies.
+        This route works like [`GET /v1/usage`](#get-v1usage). The field `error` says by how much a client's `hits` can be off. It
+        is at most 1 % of the policy's hits, and 0 as long as each node sees at most 100 clients. `error` can be larger if the
+        nodes lack the memory to track the clients of all policies.
       parameters:
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Name'
