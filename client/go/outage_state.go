@@ -8,6 +8,8 @@ const (
 	// before a longer Config.Timeout would end.
 	knownAfterMin      = 3500 * time.Millisecond
 	knownBeforeTimeout = 1500 * time.Millisecond
+	// A tick that is less late than this is usual for an idle client too.
+	latenessMin = 50 * time.Millisecond
 	// A tick that is later than this shows that the client was suspended, and has observed nothing.
 	latenessMax = 2 * time.Second
 	idleMax     = time.Minute // how long probes continue without a call
@@ -105,7 +107,7 @@ func (s *outageState) tick(now time.Time) []outageAction {
 	}
 	if s.wasSuspended(now) {
 		s.suspect(now)
-	} else if s.discountsLateness {
+	} else if s.discountsLateness && now.Sub(s.tickAt) >= latenessMin {
 		s.since = s.since.Add(min(now.Sub(s.tickAt), now.Sub(s.since)))
 	}
 	age := now.Sub(s.since)

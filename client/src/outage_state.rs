@@ -11,6 +11,8 @@ const PROBE_EVERY: Duration = Duration::from_millis(250);
 const KNOWN_AFTER_MIN: Duration = Duration::from_millis(3500);
 /// A client with a long timeout wants to wait, so it knows of an outage only this long before the timeout.
 const KNOWN_BEFORE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// A tick that is less late than this is usual for an idle client too.
+const LATENESS_MIN: Duration = Duration::from_millis(50);
 /// A tick that is later than this shows that the client was suspended, and has observed nothing.
 const LATENESS_MAX: Duration = Duration::from_secs(2);
 /// How long probes continue without a call.
@@ -121,7 +123,7 @@ impl OutageState {
         }
         if self.was_suspended(now) {
             self.suspect(now);
-        } else if self.discounts_lateness {
+        } else if self.discounts_lateness && now - tick_at >= LATENESS_MIN {
             self.since += now - tick_at.max(self.since);
         }
         let age = now - self.since;

@@ -7,6 +7,8 @@ const PROBE_EVERY_MS = 250;
 const KNOWN_AFTER_MIN_MS = 3500;
 /** A client with a long timeout wants to wait, so it knows of an outage only this long before the timeout. */
 const KNOWN_BEFORE_TIMEOUT_MS = 1500;
+/** A tick that is less late than this is usual for an idle client too. */
+const LATENESS_MIN_MS = 50;
 /** A tick that is later than this shows that the client was suspended or blocked, and has observed nothing. */
 const LATENESS_MAX_MS = 2000;
 /** How long probes continue without a call. */
@@ -82,7 +84,9 @@ export class OutageState {
     const actions: OutageAction[] = ["setTimer"];
     if (now < this.tickAt) return actions;
     if (this.#wasSuspended(now)) this.#suspect(now);
-    else if (this.discountsLateness) this.since += now - Math.max(this.tickAt, this.since);
+    else if (this.discountsLateness && now - this.tickAt >= LATENESS_MIN_MS) {
+      this.since += now - Math.max(this.tickAt, this.since);
+    }
     const ageMs = now - this.since;
     this.tickAt = now + PROBE_EVERY_MS - (ageMs % PROBE_EVERY_MS);
     if (ageMs >= PROBE_EVERY_MS) actions.push("probe");

@@ -13,6 +13,8 @@ KNOWN_AFTER_MIN_MS = 3500
 """Longer than an election takes."""
 KNOWN_BEFORE_TIMEOUT_MS = 1500
 """A client with a long timeout wants to wait, so it knows of an outage only this long before the timeout."""
+LATENESS_MIN_MS = 50
+"""A tick that is less late than this is usual for an idle client too."""
 LATENESS_MAX_MS = 2000
 """A tick that is later than this shows that the client was suspended, and has observed nothing."""
 IDLE_MAX_MS = 60_000
@@ -89,7 +91,7 @@ class OutageState:
             return actions
         if self.was_suspended(now):
             self._suspect(now)
-        elif self.discounts_lateness:
+        elif self.discounts_lateness and now - self.tick_at >= LATENESS_MIN_MS:
             self.since += now - max(self.tick_at, self.since)
         age = now - self.since
         self.tick_at = now + PROBE_EVERY_MS - age % PROBE_EVERY_MS
