@@ -149,7 +149,8 @@ fn read(path: &Path) -> Result<Option<String>, CursorError> {
 
 /// After a crash the file has either this cursor or the one before.
 fn write(path: &Path, cursor: &str) -> io::Result<()> {
-    let partial = path.with_added_extension("partial");
+    // Two runs may overlap, and must not rename each other's unfinished file.
+    let partial = path.with_added_extension(format!("{}.partial", std::process::id()));
     // A crash may have left it. It is not opened, because it could be a link to another file.
     let _ = fs::remove_file(&partial);
     let mut file = File::create_new(&partial)?;

@@ -43,7 +43,7 @@ fn run_continues_after_a_gap_and_ends_with_3() {
 fn file_keeps_the_cursor_and_another_file_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("cursor");
-    fs::write(folder.path().join("cursor.partial"), "of a crash").unwrap();
+    fs::write(folder.path().join(format!("cursor.{}.partial", std::process::id())), "of a crash").unwrap();
     let flags = EventsFlags { cursor_file: Some(path.clone()), ..parse("--follow") };
     let mut cursor = Cursor::open(&flags).unwrap();
     assert_eq!(cursor.to_arguments(), ["--output=text"]);
