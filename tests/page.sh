@@ -7,8 +7,11 @@ tests/tools.sh page
 build --bin ratelimiter
 
 mkdir -p "$target/page"
-cp tests/page/package.json tests/page/package-lock.json tests/page/test.mjs "$target/page"
+cp tests/page/package.json tests/page/package-lock.json tests/page/*.mjs "$target/page"
 cc -shared -fPIC -o "$target/page/wall_clock.so" tests/releases/wall_clock.c -ldl
 cd "$target/page"
 npm ci --silent --no-audit --no-fund
-RATELIMITER_BIN=$target/debug/ratelimiter CHROMIUM_BIN=$(command -v chromium) exec node --test --test-reporter=spec test.mjs
+CHROMIUM_BIN=$(command -v chromium)
+export CHROMIUM_BIN RATELIMITER_BIN=$target/debug/ratelimiter
+[[ -z ${SHOTS:-} ]] || node pictures.mjs
+exec node --test --test-reporter=spec test.mjs

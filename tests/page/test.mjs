@@ -1261,10 +1261,8 @@ for (const [colorScheme, width] of [["light", 1100], ["dark", 360]]) {
     await page.locator("#client").fill("c1-zen");
     await page.locator("#explain button").click();
     await page.locator("#explanation li").first().waitFor();
-    // A picture needs longer curves.
-    await curvesHave(page, shots ? 20 : 2);
+    await curvesHave(page, 2);
     assert.deepEqual(await tooWide(page), []);
-    await (width > 360 ? shoot(page, "page") : shoot(page, "page-phone", "section:has(#policies)"));
     await assertAccessible(page);
     await page.emulateMedia({ colorScheme: colorScheme === "light" ? "dark" : "light" });
     await assertAccessible(page);
@@ -1300,19 +1298,16 @@ test("a node with tokens shows nothing until it gets one with the role read", as
 
 test("a missing node, a missing leader and a missing answer are shown", async (context) => {
   const page = await openLoaded(context, 1);
-  if (shots) await curvesHave(page, 10);
   await stop(3);
   await page.getByText(/Led by node-[12], 2 of 3 voters reachable/).waitFor();
   await page.locator("#problem").waitFor({ state: "hidden" });
   await assertInTree(page, /row "node-3 Voter no/, /definition: Degraded/);
-  await shoot(page, "page-node-down", "section:has(#members)");
   await assertAccessible(page);
   await stop(2);
   await page.getByText("No leader, 1 of 3 voters reachable").waitFor();
   await page.getByText("The cluster has no leader").waitFor();
   await assertNothingIsRepeated(page);
   await assertInTree(page, /alert: The cluster has no leader, so it makes no decisions/, /definition: Down/);
-  await shoot(page, "page-no-leader", "section:has(#members)");
   await assertAccessible(page);
   await stop(1);
   await page.getByRole("alert").getByText("This node does not answer").waitFor();
