@@ -82,7 +82,7 @@ spec:
                 nullable: true
                 type: boolean
               clusterRef:
-                description: The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored in files.
+                description: The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Required on Kubernetes, and ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -146,7 +146,7 @@ spec:
                       nullable: true
                       type: integer
                     weights:
-                      description: 'For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that begins the name in the response applies. One row must have no `model`.'
+                      description: 'For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. A row applies if its `model` is the longest prefix of the model name in the response. One row must have no `model`. A weight is 0, or at least 0.000001.'
                       items:
                         description: What one token of some models costs. Each weight is rounded to a millionth of the unit.
                         properties:
@@ -175,7 +175,7 @@ spec:
                             - message: is less than a millionth; count in a smaller unit
                               rule: self <= 0.0 || self >= 0.000001
                           model:
-                            description: The start of the names of these models, as their responses have them. Without it, the row is for all other models.
+                            description: A prefix of the model name in the response, of at most 128 bytes. Without it, the row is for all other models.
                             maxLength: 128
                             minLength: 1
                             nullable: true
@@ -255,7 +255,7 @@ spec:
                 x-kubernetes-list-type: map
               domain:
                 default: default
-                description: The domain whose policies count the requests.
+                description: The domain whose policies count the requests. At most 128 bytes.
                 maxLength: 128
                 minLength: 1
                 type: string
@@ -295,7 +295,7 @@ spec:
                       nullable: true
                       type: string
                     names:
-                      description: 'For a `HeaderDigest`, instead of `name`: the headers in any of which clients send the secret, such as `[Authorization, X-Api-Key]`. A request with different secrets in them is refused.'
+                      description: 'For a `HeaderDigest`, instead of `name`: the headers that may carry the secret, such as `[Authorization, X-Api-Key]`. A request with different secrets in them is refused.'
                       items:
                         maxLength: 256
                         minLength: 1
@@ -375,12 +375,12 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       type: string
                     namespace:
-                      description: 'Always refused: a binding targets routes of its own namespace.'
+                      description: 'Not allowed: a binding targets routes of its own namespace.'
                       maxLength: 63
                       nullable: true
                       type: string
                     sectionName:
-                      description: 'Always refused: a binding targets whole routes.'
+                      description: 'Not allowed: a binding targets whole routes.'
                       maxLength: 253
                       nullable: true
                       type: string
@@ -584,7 +584,30 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
+                      description: |-
+                        The kind of warning, in one stable word.
+
+                        `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+
+                        `CountsNothing`: no policy counts the binding's requests.
+
+                        `DeniesEverything`: the binding reserves more than a limit ever admits.
+
+                        `PartlyHidden`: another override takes precedence for some requests, or for some time.
+
+                        `SlotsNeedReservations`: only reservations take slots of the policy's `Concurrency` limit.
+
+                        `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+
+                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
+
+                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
+
+                        `LikelyMistake`: anything else.
+
+                        Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -671,12 +694,12 @@ spec:
                 nullable: true
                 type: string
               limits:
-                description: The limits that differ. Required unless `exempt` is set.
+                description: 'The limits that differ from the policy. Give either `limits` or `exempt: true`.'
                 items:
                   description: Values that replace those of the policy's limit with the same name. At least one is required.
                   properties:
                     blockFor:
-                      description: 'Always refused: only the policy''s own limit has it.'
+                      description: Not allowed in an override. Set it in the policy's limit.
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -685,7 +708,7 @@ spec:
                       - message: blockFor cannot be changed by an override; set it in the policy's limit, or write a separate policy
                         rule: 'false'
                     burst:
-                      description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+                      description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it. To deny everything, set `limit` to 0, not `burst`.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 0.0
@@ -717,7 +740,7 @@ spec:
                       nullable: true
                       type: integer
                     timeZone:
-                      description: The IANA time zone of a `CalendarWindow`.
+                      description: The case-sensitive IANA time zone of a `CalendarWindow`.
                       maxLength: 64
                       nullable: true
                       pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -726,7 +749,7 @@ spec:
                       - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
                         rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     window:
-                      description: 'Always refused: only an inline override can change a window.'
+                      description: 'Not allowed: only an inline override can change a window.'
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -753,7 +776,7 @@ spec:
                   description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
-                      description: '`true` matches every value.'
+                      description: '`true` matches every value. `false` is not allowed.'
                       nullable: true
                       type: boolean
                       x-kubernetes-validations:
@@ -804,7 +827,10 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
+                      description: |-
+                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. A template starts with `/` and has at most 256 bytes. It must not contain `?`, `#`, `%` or a segment such as `:id`.
+
+                        Its key cannot be in `countBy`, because each spelling of a path would get its own counter. A template is not allowed with `not` or in an override, because some spellings of other paths would escape the limit. It cannot be combined with `accounts` either.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -853,7 +879,7 @@ spec:
                 - name
                 type: object
               priority:
-                description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
+                description: If several overrides match a request, the highest priority wins, even over a more specific override. Defaults to 0, and may be negative.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -943,7 +969,30 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
+                      description: |-
+                        The kind of warning, in one stable word.
+
+                        `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+
+                        `CountsNothing`: no policy counts the binding's requests.
+
+                        `DeniesEverything`: the binding reserves more than a limit ever admits.
+
+                        `PartlyHidden`: another override takes precedence for some requests, or for some time.
+
+                        `SlotsNeedReservations`: only reservations take slots of the policy's `Concurrency` limit.
+
+                        `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+
+                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
+
+                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
+
+                        `LikelyMistake`: anything else.
+
+                        Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -1018,11 +1067,11 @@ spec:
             description: How many requests a client may make, and what happens beyond that.
             properties:
               accounts:
-                description: 'Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period. Accounts can be listed and adjusted.'
+                description: 'Keeps an account for each client: its name, and its usage of each `CalendarWindow` and `Balance` limit by period. The policy needs at least one such limit, and a key in `countBy`. Required for a `Balance`; `accounts: {}` is enough.'
                 nullable: true
                 properties:
                   grace:
-                    description: For how long an ended period still takes reports and adjustments with a `time` in it, and is not final. At most 7d, and at most one period of each calendar limit. With it, an account keeps one more period. Defaults to 0s.
+                    description: How long an ended period still accepts late reports and adjustments before it becomes final. Give at most 168h (7 days), and no more than the shortest period of the policy. With a grace time, an account keeps one more period. Defaults to 0s.
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1038,7 +1087,7 @@ spec:
                     nullable: true
                     type: integer
                   thresholds:
-                    description: The percentages of a limit, from 1 to 1000, at which a client's use causes an event.
+                    description: The percentages of a limit, from 1 to 1000, at which a client's usage causes an event.
                     items:
                       format: int64
                       maximum: 1000.0
@@ -1081,7 +1130,7 @@ spec:
                 - key
                 x-kubernetes-list-type: map
               clusterRef:
-                description: The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored in files.
+                description: The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Required on Kubernetes, and ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -1100,7 +1149,7 @@ spec:
                 type: object
               consistency:
                 default: Exact
-                description: 'Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a second: much faster, and still never more than the limit.'
+                description: '`Leased` lets each node admit requests by itself, from quota that it leases for up to a second. That is much faster than `Exact`, and still never exceeds the limit. A lost lease counts as used, so `Leased` cannot be combined with `unit`, `soft` or `accounts`.'
                 enum:
                 - Exact
                 - Leased
@@ -1108,7 +1157,7 @@ spec:
               countBy:
                 default:
                 - client_id
-                description: The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match. An empty list makes one counter for all requests.
+                description: 'The keys that identify a client: each combination of their values has its own counter. A descriptor that lacks one of the keys does not match. An empty list makes one counter for all requests. Keys must be distinct, and have at most 256 bytes.'
                 items:
                   maxLength: 256
                   minLength: 1
@@ -1123,7 +1172,7 @@ spec:
                   rule: self.all(key, self.exists_one(other, other == key))
               domain:
                 default: default
-                description: The domain whose requests the policy counts.
+                description: The domain whose requests the policy counts. At most 128 bytes.
                 maxLength: 128
                 minLength: 1
                 type: string
@@ -1139,7 +1188,7 @@ spec:
                 - Disabled
                 type: string
               keepUseFor:
-                description: For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same name that is created in that time continues from there. With 0s, deleting the policy resets all its clients. Defaults to 35d with `accounts`, and otherwise to 0s.
+                description: 'How long the cluster keeps the clients'' usage after the policy is deleted: at most 8784h (366 days). If you create the policy again in that time, it continues with that usage. With 0s, deleting the policy resets all its clients. Defaults to 35d with `accounts`, and otherwise to 0s.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1164,7 +1213,10 @@ spec:
                       - Balance
                       type: string
                     blockFor:
-                      description: 'A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`, `SlidingWindow` and `TokenBucket`.'
+                      description: |-
+                        A client that this limit denies stays blocked for this long: at least `window`, and at most 8784h (366 days). Only for `FixedWindow`, `SlidingWindow` and `TokenBucket`.
+
+                        It cannot be combined with `unit`, `accounts`, `overdraft: Allow`, `consistency: Leased` (a lease would admit a blocked client) or `countBy: []` (one client would block everybody).
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1180,7 +1232,7 @@ spec:
                       nullable: true
                       type: integer
                     holdTimeout:
-                      description: The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being renewed. If a client vanishes, its slots are free again after that.
+                      description: 'Required for `Concurrency`: how long a reservation can hold slots without a renewal, from 1s to 24h. If a client vanishes, its slots are free again after that.'
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1202,7 +1254,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     overflowTo:
-                      description: 'The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken once: from what is left of the period, and the rest from the balance.'
+                      description: 'The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken once: from what is left of the period, and the rest from the balance. Two limits cannot share a balance. A limit with `overflowTo` cannot be `soft`; make its balance soft instead.'
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -1228,7 +1280,7 @@ spec:
                       nullable: true
                       type: integer
                     timeZone:
-                      description: The IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
+                      description: The case-sensitive IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
                       maxLength: 64
                       nullable: true
                       pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -1319,12 +1371,12 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               match:
-                description: Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the domain that has the `countBy` keys.
+                description: Conditions that one descriptor must all meet. Duplicates are refused. Without conditions, the policy applies to every descriptor of the domain that has the `countBy` keys.
                 items:
                   description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
-                      description: '`true` matches every value.'
+                      description: '`true` matches every value. `false` is not allowed.'
                       nullable: true
                       type: boolean
                       x-kubernetes-validations:
@@ -1375,7 +1427,10 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
+                      description: |-
+                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. A template starts with `/` and has at most 256 bytes. It must not contain `?`, `#`, `%` or a segment such as `:id`.
+
+                        Its key cannot be in `countBy`, because each spelling of a path would get its own counter. A template is not allowed with `not` or in an override, because some spellings of other paths would escape the limit. It cannot be combined with `accounts` either.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -1420,7 +1475,7 @@ spec:
                 - Allow
                 type: string
               overdraft:
-                description: 'What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and charges everything: for costs that are known only afterwards.'
+                description: What happens to a request that needs more quota than is left. `Allow` admits it if any quota is left, and charges it in full. Use that for costs that are known only afterwards.
                 enum:
                 - Deny
                 - Allow
@@ -1434,12 +1489,12 @@ spec:
                       description: '`true` exempts these requests from the policy: it neither counts nor denies them.'
                       type: boolean
                     limits:
-                      description: The limits that differ. Required unless `exempt` is set.
+                      description: 'The limits that differ from the policy. Give either `limits` or `exempt: true`.'
                       items:
                         description: Values that replace those of the limit with the same name. At least one is required.
                         properties:
                           blockFor:
-                            description: 'Always refused: only the policy''s own limit has it.'
+                            description: Not allowed in an override. Set it in the policy's limit.
                             maxLength: 40
                             nullable: true
                             pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1448,7 +1503,7 @@ spec:
                             - message: blockFor cannot be changed by an override; set it in the policy's limit, or write a separate policy
                               rule: 'false'
                           burst:
-                            description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+                            description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it. To deny everything, set `limit` to 0, not `burst`.
                             format: int64
                             maximum: 1000000000000000.0
                             minimum: 0.0
@@ -1479,7 +1534,7 @@ spec:
                             nullable: true
                             type: integer
                           timeZone:
-                            description: The IANA time zone of a `CalendarWindow`.
+                            description: The case-sensitive IANA time zone of a `CalendarWindow`.
                             maxLength: 64
                             nullable: true
                             pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -1488,7 +1543,7 @@ spec:
                             - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
                               rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                           window:
-                            description: The window's length.
+                            description: The window's length, from 1ms to 8784h (366 days). Not for `CalendarWindow`, `Concurrency` or `Balance`.
                             maxLength: 40
                             nullable: true
                             pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1512,7 +1567,7 @@ spec:
                         description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                         properties:
                           any:
-                            description: '`true` matches every value.'
+                            description: '`true` matches every value. `false` is not allowed.'
                             nullable: true
                             type: boolean
                             x-kubernetes-validations:
@@ -1563,7 +1618,10 @@ spec:
                             nullable: true
                             type: string
                           template:
-                            description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
+                            description: |-
+                              The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. A template starts with `/` and has at most 256 bytes. It must not contain `?`, `#`, `%` or a segment such as `:id`.
+
+                              Its key cannot be in `countBy`, because each spelling of a path would get its own counter. A template is not allowed with `not` or in an override, because some spellings of other paths would escape the limit. It cannot be combined with `accounts` either.
                             maxLength: 256
                             nullable: true
                             type: string
@@ -1596,7 +1654,7 @@ spec:
                       - message: template is not valid in an override, because some spellings of other paths would escape the limit; write a separate policy with this template
                         rule: self.all(m, !has(m.template))
                     priority:
-                      description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
+                      description: If several overrides match a request, the highest priority wins, even over a more specific override. Defaults to 0, and may be negative.
                       format: int32
                       maximum: 2147483647.0
                       minimum: -2147483648.0
@@ -1775,18 +1833,18 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               denied:
-                description: 'The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`, `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.'
+                description: 'How many requests the policy has denied since the nodes started, rounded down, as text: `0`, `20+`, `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.'
                 maxLength: 16
                 nullable: true
                 type: string
               deniedRequests:
-                description: A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of ten. It never decreases, and is updated at most every 30 s.
+                description: A lower bound of the requests that the policy has denied, rounded down to 1, 2 or 5 times a power of ten. It never decreases, and is updated at most every 30 s.
                 format: int64
                 minimum: 0.0
                 nullable: true
                 type: integer
               disabledSince:
-                description: Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it and its counters.
+                description: When the cluster stopped admitting the policy and disabled it. A day later, the cluster deletes the policy and its counters.
                 format: date-time
                 nullable: true
                 type: string
@@ -1821,7 +1879,30 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
+                      description: |-
+                        The kind of warning, in one stable word.
+
+                        `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+
+                        `CountsNothing`: no policy counts the binding's requests.
+
+                        `DeniesEverything`: the binding reserves more than a limit ever admits.
+
+                        `PartlyHidden`: another override takes precedence for some requests, or for some time.
+
+                        `SlotsNeedReservations`: only reservations take slots of the policy's `Concurrency` limit.
+
+                        `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+
+                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
+
+                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
+
+                        `LikelyMistake`: anything else.
+
+                        Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -1917,7 +1998,7 @@ spec:
                 nullable: true
                 properties:
                   descriptors:
-                    description: The entries by which a request is counted.
+                    description: 'The entries by which a request is counted. Each has either `header` or `uri: true`.'
                     items:
                       properties:
                         fromRight:
@@ -1962,7 +2043,7 @@ spec:
                 - descriptors
                 type: object
               backup:
-                description: 'Scheduled backups. Absent: there are none.'
+                description: 'Scheduled backups, to either `s3` or `claimName`. Absent: there are none.'
                 nullable: true
                 properties:
                   claimName:
@@ -1982,7 +2063,7 @@ spec:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: Annotations of these pods. They add to those of `spec.podTemplate`, or replace their values.
+                    description: Annotations of the pods of backups and restores. They add to those of `spec.podTemplate`, or replace their values.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -2042,7 +2123,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       requests:
-                        description: What the scheduler reserves.
+                        description: What the scheduler reserves. A request must not exceed its limit.
                         maxProperties: 8
                         properties:
                           cpu:
@@ -2111,7 +2192,7 @@ spec:
                         additionalProperties:
                           maxLength: 2048
                           type: string
-                        description: 'Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.'
+                        description: 'More environment variables: only `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`. For the keys, the endpoint and the region, use their own fields.'
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
@@ -2136,7 +2217,7 @@ spec:
                     - bucket
                     type: object
                   schedule:
-                    description: 'When to make a backup: the schedule of a `CronJob`, such as `0 * * * *` or `@daily`.'
+                    description: 'When to make a backup: the schedule of a `CronJob`, such as `0 * * * *`. The fields are minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-6, Sunday is 0). `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` work too.'
                     maxLength: 128
                     minLength: 1
                     pattern: ^(@[a-z]+( [0-9hms]+)?|[^ =]+( +[^ =]+){4})$
@@ -2145,11 +2226,11 @@ spec:
                     - message: is not a valid schedule; give minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-6, Sunday is 0), or @hourly, @daily, @weekly, @monthly or @yearly
                       rule: self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every ([0-9]+(h|m|s|ms))+)|([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?(,([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?(,([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/0*[1-9][0-9]*)?(,([*?]|(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat))(-(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/0*[1-9][0-9]*)?(,([*?]|(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat))(-(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/0*[1-9][0-9]*)?)*)$')
                   suspend:
-                    description: Whether no further backups are started. One that is running continues.
+                    description: '`true` pauses the schedule. A running backup continues.'
                     nullable: true
                     type: boolean
                   timeZone:
-                    description: 'The time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.'
+                    description: 'The IANA time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.'
                     maxLength: 64
                     nullable: true
                     pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -2171,11 +2252,11 @@ spec:
                 nullable: true
                 type: integer
               clients:
-                description: 'How clients prove who they are. Absent: they need not.'
+                description: 'TLS and authentication for clients. Give `tlsSecretName`, `tokensSecretName` or both. Absent: neither is used.'
                 nullable: true
                 properties:
                   tlsSecretName:
-                    description: A Secret with `tls.crt` and `tls.key` for these ports and, if clients may show certificates, `ca.crt`.
+                    description: A Secret with `tls.crt` and `tls.key` for the clients' ports. Add `ca.crt` to accept client certificates.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2198,7 +2279,7 @@ spec:
                 nullable: true
                 type: integer
               countersMax:
-                description: 'The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent: as many as fit into the memory limit, up to 4000000. A maximum that was set before stays.'
+                description: 'The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent: as many as fit into the memory limit, up to 4000000. If a maximum was set explicitly before, the cluster keeps it.'
                 format: uint32
                 maximum: 1000000000.0
                 minimum: 1000.0
@@ -2206,7 +2287,7 @@ spec:
                 type: integer
               defaultLimit:
                 default: 10/60s
-                description: 'The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only when the cluster is created.'
+                description: 'The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. Give 0 to 1000000000000000 hits, and a window from 1ms to 8784h (366 days). The field is read only when the cluster is created, and cannot change. Use a `QuotaPolicy` afterwards.'
                 maxLength: 45
                 pattern: ^(none|[0-9]{1,16}/([0-9]+[dw]|([0-9]+(h|m|s|ms))+))$
                 type: string
@@ -2218,14 +2299,14 @@ spec:
                 - message: is used only when the cluster is created, so it cannot change; use a QuotaPolicy instead
                   rule: self == oldSelf
               diskReserve:
-                description: 'Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi. A quantity, such as `512Mi` or `1.5Gi`.'
+                description: 'Disk space that stays free on each volume, at most half of `storage.size`. A node with less does not lead. Absent: 64Mi. A quantity, such as `512Mi` or `1.5Gi`.'
                 maxLength: 24
                 minimum: 0.0
                 nullable: true
                 pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                 x-kubernetes-int-or-string: true
               drainDelay:
-                description: 'How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move to other pods. Requests can fail if it is too short. Absent: 10s.'
+                description: 'How long a pod that stops or leaves keeps serving, from 0s to 5m. In that time, the Service and connected clients move to other pods. Requests can fail if it is too short. Absent: 10s.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -2372,7 +2453,7 @@ spec:
                     x-kubernetes-list-type: set
                   repository:
                     default: quorate/ratelimiter
-                    description: The image without its tag. The chart's value `nodeImage.repository` sets the default for new clusters.
+                    description: The image without its tag, which is `spec.version`. The chart's value `nodeImage.repository` sets the default for new clusters.
                     maxLength: 255
                     minLength: 1
                     pattern: ^[a-z0-9]([a-z0-9._:/-]*[a-z0-9])?$
@@ -2388,7 +2469,7 @@ spec:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence.
+                    description: Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence. The operator reserves `argocd.argoproj.io/sync-options` and `compare-options`, to keep Argo CD from deleting volumes.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -3637,7 +3718,7 @@ spec:
                     - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
                       rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   generation:
-                    description: 'The generation of the pod template. Absent: the newest that the version supports. Set the current generation to keep the template while you upgrade the version.'
+                    description: 'The generation of the pod template. Absent: the newest that the version supports. Set the current generation to keep the template while you upgrade the version. `tls`, `clients`, `ui`, `traces`, `backup` and `restore` need at least generation 2.'
                     format: int32
                     maximum: 3.0
                     minimum: 1.0
@@ -3687,7 +3768,7 @@ spec:
                 properties:
                   replaceLostDiskAfter:
                     default: 2m
-                    description: How long the old member of a pod must be unreachable before the pod's new, empty disk replaces it.
+                    description: 'When a pod returns with an empty disk, its old member is replaced after being unreachable for this long: 10s to 24h.'
                     maxLength: 40
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                     type: string
@@ -3695,7 +3776,7 @@ spec:
                     - message: is out of bounds; give 10s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
                   replaceLostDiskInterval:
-                    description: 'The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.'
+                    description: 'The minimum time between two replacements of lost disks, from 10s to 24h. It protects the data from a failure that wipes one disk after another. It does not apply to a disk whose claim was deleted. Absent: 1h.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -3734,7 +3815,7 @@ spec:
                 x-kubernetes-list-type: map
               replicas:
                 default: 3
-                description: The number of pods. The largest odd number of at most five are voters, and the others are learners, because an even number of voters is no safer.
+                description: The number of pods. One, three or five of them vote, because an even number of voters is no safer. The other pods are learners.
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
@@ -3781,7 +3862,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   requests:
-                    description: What the scheduler reserves.
+                    description: What the scheduler reserves. A request must not exceed its limit.
                     maxProperties: 8
                     properties:
                       cpu:
@@ -3819,7 +3900,7 @@ spec:
                 - message: a request must not exceed its limit; lower the request, or raise the limit
                   rule: '!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || (self.requests.memory == string(self.requests.memory) ? quantity(self.requests.memory) : quantity(''0'').add(int(self.requests.memory))).compareTo((self.limits.memory == string(self.limits.memory) ? quantity(self.limits.memory) : quantity(''0'').add(int(self.limits.memory)))) <= 0'
               restore:
-                description: 'The backup from which the cluster starts, unless it or its claims have data. Absent: it starts empty.'
+                description: 'The backup from which a new cluster starts. Ignored if the cluster or its claims have data. Absent: the cluster starts empty.'
                 nullable: true
                 properties:
                   claimName:
@@ -3836,7 +3917,7 @@ spec:
                     pattern: ^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$
                     type: string
                   lockPause:
-                    description: 'How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the longest `ttl` plus `lockDelay` ever granted, at least 1m.'
+                    description: 'How long the new cluster grants no locks and slots, from 0s to 24h. Clients may still hold some that they acquired after the backup. Absent: the longest `ttl` plus `lockDelay` ever granted, at least 1m.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -3845,7 +3926,7 @@ spec:
                     - message: is out of bounds; give 0s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''24h'')'
                   optional:
-                    description: Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never does.
+                    description: Whether a new cluster starts empty if the directory `from` has no backup. `from` must then end with `/`. A cluster that has lost its data never starts empty.
                     nullable: true
                     type: boolean
                   s3:
@@ -3874,7 +3955,7 @@ spec:
                         additionalProperties:
                           maxLength: 2048
                           type: string
-                        description: 'Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.'
+                        description: 'More environment variables: only `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`. For the keys, the endpoint and the region, use their own fields.'
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
@@ -3901,7 +3982,7 @@ spec:
                 properties:
                   progressDeadline:
                     default: 10m
-                    description: The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that delay is added. So is the time for which a pod has waited for running responses.
+                    description: The time after which an operation is reported as stalled, from 30s to 24h. The operation still continues. The deadline is extended by twice `drainDelay`, if that is set, and by the time that a pod has waited for running responses.
                     maxLength: 40
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                     type: string
@@ -3924,7 +4005,7 @@ spec:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: Its annotations, such as those that configure a load balancer.
+                    description: The annotations of the Service, such as those that configure a load balancer.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -3937,7 +4018,7 @@ spec:
                     description: Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC clients can spread their requests.
                     type: boolean
                   trafficDistribution:
-                    description: 'Which pods it prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.'
+                    description: 'Which pods the Service prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.'
                     enum:
                     - PreferClose
                     - PreferSameZone
@@ -3967,7 +4048,7 @@ spec:
                     properties:
                       onDelete:
                         default: Retain
-                        description: What happens to them when the cluster is deleted.
+                        description: What happens to the volumes when the cluster is deleted.
                         enum:
                         - Retain
                         - Delete
@@ -3982,7 +4063,7 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion. A quantity, such as `512Mi` or `1.5Gi`.
+                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion, but cannot shrink below `status.capacity.storage`. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
@@ -3999,7 +4080,7 @@ spec:
                     type: string
                 type: object
               streamDrainTimeout:
-                description: 'How long a pod waits after `drainDelay` for running responses, so that it charges their true costs. The grace period of the pods is both times, and 20s more. Absent: 2m, but 12s before generation 3 of the pod template. With one replica, 2m means 12s, because Envoy may reach no pod meanwhile; any other value applies.'
+                description: 'How long a pod waits after `drainDelay` for running responses, so that it can charge their real costs: 0s to 1h. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -4081,7 +4162,7 @@ spec:
                     - Secret
                     type: string
                   issuerRef:
-                    description: The issuer of cert-manager.
+                    description: 'The issuer of cert-manager. Required for `issuer: CertManager`, and not allowed otherwise.'
                     nullable: true
                     properties:
                       group:
@@ -4106,19 +4187,19 @@ spec:
                     type: object
                   mode:
                     default: Require
-                    description: Whether nodes encrypt, and refuse others. A running cluster changes without interrupting requests.
+                    description: Whether nodes require TLS from each other. You can change it in a running cluster without interrupting requests.
                     enum:
                     - Require
                     - Plain
                     type: string
                   rotate:
-                    description: Any text. When it changes, the operator replaces all authorities, certificates and keys of the cluster.
+                    description: Any text. When it changes, the operator replaces all CAs, certificates and keys of the cluster.
                     maxLength: 63
                     minLength: 1
                     nullable: true
                     type: string
                   secretName:
-                    description: The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster's namespace. The certificate must contain the URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`.
+                    description: 'The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster''s namespace. The certificate must contain the URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`. Required for `issuer: Secret`, and not allowed otherwise.'
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -4142,7 +4223,7 @@ spec:
                     type: string
                   oneIn:
                     default: 100
-                    description: One of how many requests is traced, apart from those whose sender asks for it.
+                    description: 'The sampling rate: nodes trace 1 in this many requests, and also those that the caller has sampled.'
                     format: uint32
                     maximum: 1000000000.0
                     minimum: 1.0
@@ -4152,7 +4233,7 @@ spec:
                 type: object
               ui:
                 default: false
-                description: Whether each node serves a page about the cluster at `/ui` on its data port. Everybody who reaches the port can then see the names of clients and how much they use, unless `clients` asks for tokens.
+                description: Whether each node serves the web UI at `/ui` on its data port. Everybody who reaches the port can then see the names of clients and how much they use, unless `clients` asks for tokens.
                 type: boolean
               version:
                 description: The limiter's version, which is the image's tag. Upgrading the operator does not change it and restarts no pods.
@@ -4178,7 +4259,7 @@ spec:
                     format: date-time
                     type: string
                   lastFailure:
-                    description: Why it failed.
+                    description: Why the last failed backup failed.
                     maxLength: 512
                     nullable: true
                     type: string
@@ -4197,7 +4278,7 @@ spec:
                     type: string
                 type: object
               capacity:
-                description: The bound of counters, what they need, and the size of the volumes.
+                description: The maximum number of counters, the memory and disk space that they need, and the size of the volumes.
                 nullable: true
                 properties:
                   countersMax:
@@ -4240,7 +4321,7 @@ spec:
                     x-kubernetes-int-or-string: true
                 type: object
               certificateExpiresAt:
-                description: When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no operator manages the cluster.
+                description: When the nodes' peer certificate expires. It is renewed after two thirds of its lifetime, unless no operator manages the cluster.
                 format: date-time
                 type: string
               clusterId:
@@ -4357,7 +4438,7 @@ spec:
                 properties:
                   outdatedClaims:
                     default: []
-                    description: The uids of the claims that had another class when it changed.
+                    description: The uids of the claims to replace, because the storage class has changed.
                     items:
                       maxLength: 253
                       type: string
@@ -4365,7 +4446,7 @@ spec:
                     type: array
                   outdatedPods:
                     default: []
-                    description: The uids of the pods that it has yet to restart.
+                    description: The uids of the pods that the operator has yet to restart.
                     items:
                       maxLength: 253
                       type: string
@@ -4444,7 +4525,7 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
+                        description: The number of objects from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
@@ -4474,7 +4555,7 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
+                        description: The number of objects from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
@@ -4486,7 +4567,7 @@ spec:
                     maxItems: 64
                     type: array
                   retainedCount:
-                    description: The number of such policies; absent if there are none.
+                    description: The number of retained policies; absent if there are none.
                     format: int64
                     nullable: true
                     type: integer

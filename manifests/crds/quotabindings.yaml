@@ -58,7 +58,7 @@ spec:
                 nullable: true
                 type: boolean
               clusterRef:
-                description: The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Ignored in files.
+                description: The cluster that decides the requests. A cluster in another namespace must admit the binding's namespace. Required on Kubernetes, and ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -122,7 +122,7 @@ spec:
                       nullable: true
                       type: integer
                     weights:
-                      description: 'For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. The row with the longest `model` that begins the name in the response applies. One row must have no `model`.'
+                      description: 'For `ModelUsage`, in place of `name`: what a token of each model costs in this unit. A row applies if its `model` is the longest prefix of the model name in the response. One row must have no `model`. A weight is 0, or at least 0.000001.'
                       items:
                         description: What one token of some models costs. Each weight is rounded to a millionth of the unit.
                         properties:
@@ -151,7 +151,7 @@ spec:
                             - message: is less than a millionth; count in a smaller unit
                               rule: self <= 0.0 || self >= 0.000001
                           model:
-                            description: The start of the names of these models, as their responses have them. Without it, the row is for all other models.
+                            description: A prefix of the model name in the response, of at most 128 bytes. Without it, the row is for all other models.
                             maxLength: 128
                             minLength: 1
                             nullable: true
@@ -231,7 +231,7 @@ spec:
                 x-kubernetes-list-type: map
               domain:
                 default: default
-                description: The domain whose policies count the requests.
+                description: The domain whose policies count the requests. At most 128 bytes.
                 maxLength: 128
                 minLength: 1
                 type: string
@@ -271,7 +271,7 @@ spec:
                       nullable: true
                       type: string
                     names:
-                      description: 'For a `HeaderDigest`, instead of `name`: the headers in any of which clients send the secret, such as `[Authorization, X-Api-Key]`. A request with different secrets in them is refused.'
+                      description: 'For a `HeaderDigest`, instead of `name`: the headers that may carry the secret, such as `[Authorization, X-Api-Key]`. A request with different secrets in them is refused.'
                       items:
                         maxLength: 256
                         minLength: 1
@@ -351,12 +351,12 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       type: string
                     namespace:
-                      description: 'Always refused: a binding targets routes of its own namespace.'
+                      description: 'Not allowed: a binding targets routes of its own namespace.'
                       maxLength: 63
                       nullable: true
                       type: string
                     sectionName:
-                      description: 'Always refused: a binding targets whole routes.'
+                      description: 'Not allowed: a binding targets whole routes.'
                       maxLength: 253
                       nullable: true
                       type: string
@@ -560,7 +560,30 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
+                      description: |-
+                        The kind of warning, in one stable word.
+
+                        `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+
+                        `CountsNothing`: no policy counts the binding's requests.
+
+                        `DeniesEverything`: the binding reserves more than a limit ever admits.
+
+                        `PartlyHidden`: another override takes precedence for some requests, or for some time.
+
+                        `SlotsNeedReservations`: only reservations take slots of the policy's `Concurrency` limit.
+
+                        `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+
+                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
+
+                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
+
+                        `LikelyMistake`: anything else.
+
+                        Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string

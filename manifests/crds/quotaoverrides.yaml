@@ -61,12 +61,12 @@ spec:
                 nullable: true
                 type: string
               limits:
-                description: The limits that differ. Required unless `exempt` is set.
+                description: 'The limits that differ from the policy. Give either `limits` or `exempt: true`.'
                 items:
                   description: Values that replace those of the policy's limit with the same name. At least one is required.
                   properties:
                     blockFor:
-                      description: 'Always refused: only the policy''s own limit has it.'
+                      description: Not allowed in an override. Set it in the policy's limit.
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -75,7 +75,7 @@ spec:
                       - message: blockFor cannot be changed by an override; set it in the policy's limit, or write a separate policy
                         rule: 'false'
                     burst:
-                      description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+                      description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it. To deny everything, set `limit` to 0, not `burst`.
                       format: int64
                       maximum: 1000000000000000.0
                       minimum: 0.0
@@ -107,7 +107,7 @@ spec:
                       nullable: true
                       type: integer
                     timeZone:
-                      description: The IANA time zone of a `CalendarWindow`.
+                      description: The case-sensitive IANA time zone of a `CalendarWindow`.
                       maxLength: 64
                       nullable: true
                       pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -116,7 +116,7 @@ spec:
                       - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
                         rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                     window:
-                      description: 'Always refused: only an inline override can change a window.'
+                      description: 'Not allowed: only an inline override can change a window.'
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -143,7 +143,7 @@ spec:
                   description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
-                      description: '`true` matches every value.'
+                      description: '`true` matches every value. `false` is not allowed.'
                       nullable: true
                       type: boolean
                       x-kubernetes-validations:
@@ -194,7 +194,10 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
+                      description: |-
+                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. A template starts with `/` and has at most 256 bytes. It must not contain `?`, `#`, `%` or a segment such as `:id`.
+
+                        Its key cannot be in `countBy`, because each spelling of a path would get its own counter. A template is not allowed with `not` or in an override, because some spellings of other paths would escape the limit. It cannot be combined with `accounts` either.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -243,7 +246,7 @@ spec:
                 - name
                 type: object
               priority:
-                description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
+                description: If several overrides match a request, the highest priority wins, even over a more specific override. Defaults to 0, and may be negative.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -333,7 +336,30 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
+                      description: |-
+                        The kind of warning, in one stable word.
+
+                        `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+
+                        `CountsNothing`: no policy counts the binding's requests.
+
+                        `DeniesEverything`: the binding reserves more than a limit ever admits.
+
+                        `PartlyHidden`: another override takes precedence for some requests, or for some time.
+
+                        `SlotsNeedReservations`: only reservations take slots of the policy's `Concurrency` limit.
+
+                        `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+
+                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
+
+                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
+
+                        `LikelyMistake`: anything else.
+
+                        Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string

@@ -49,11 +49,11 @@ spec:
             description: How many requests a client may make, and what happens beyond that.
             properties:
               accounts:
-                description: 'Keeps an account for each client: its name, and its use of each `CalendarWindow` and `Balance` limit by period. Accounts can be listed and adjusted.'
+                description: 'Keeps an account for each client: its name, and its usage of each `CalendarWindow` and `Balance` limit by period. The policy needs at least one such limit, and a key in `countBy`. Required for a `Balance`; `accounts: {}` is enough.'
                 nullable: true
                 properties:
                   grace:
-                    description: For how long an ended period still takes reports and adjustments with a `time` in it, and is not final. At most 7d, and at most one period of each calendar limit. With it, an account keeps one more period. Defaults to 0s.
+                    description: How long an ended period still accepts late reports and adjustments before it becomes final. Give at most 168h (7 days), and no more than the shortest period of the policy. With a grace time, an account keeps one more period. Defaults to 0s.
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -69,7 +69,7 @@ spec:
                     nullable: true
                     type: integer
                   thresholds:
-                    description: The percentages of a limit, from 1 to 1000, at which a client's use causes an event.
+                    description: The percentages of a limit, from 1 to 1000, at which a client's usage causes an event.
                     items:
                       format: int64
                       maximum: 1000.0
@@ -112,7 +112,7 @@ spec:
                 - key
                 x-kubernetes-list-type: map
               clusterRef:
-                description: The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Ignored in files.
+                description: The cluster that enforces the policy. A cluster in another namespace must admit the policy's namespace. Required on Kubernetes, and ignored in files.
                 nullable: true
                 properties:
                   name:
@@ -131,7 +131,7 @@ spec:
                 type: object
               consistency:
                 default: Exact
-                description: 'Who decides. `Leased` lets each node admit requests by itself, from quota that it gets in advance for up to a second: much faster, and still never more than the limit.'
+                description: '`Leased` lets each node admit requests by itself, from quota that it leases for up to a second. That is much faster than `Exact`, and still never exceeds the limit. A lost lease counts as used, so `Leased` cannot be combined with `unit`, `soft` or `accounts`.'
                 enum:
                 - Exact
                 - Leased
@@ -139,7 +139,7 @@ spec:
               countBy:
                 default:
                 - client_id
-                description: The keys by whose values requests are counted separately. A descriptor that lacks one of them does not match. An empty list makes one counter for all requests.
+                description: 'The keys that identify a client: each combination of their values has its own counter. A descriptor that lacks one of the keys does not match. An empty list makes one counter for all requests. Keys must be distinct, and have at most 256 bytes.'
                 items:
                   maxLength: 256
                   minLength: 1
@@ -154,7 +154,7 @@ spec:
                   rule: self.all(key, self.exists_one(other, other == key))
               domain:
                 default: default
-                description: The domain whose requests the policy counts.
+                description: The domain whose requests the policy counts. At most 128 bytes.
                 maxLength: 128
                 minLength: 1
                 type: string
@@ -170,7 +170,7 @@ spec:
                 - Disabled
                 type: string
               keepUseFor:
-                description: For how long the cluster keeps what clients have used after the policy is deleted, up to 366d. A policy with the same name that is created in that time continues from there. With 0s, deleting the policy resets all its clients. Defaults to 35d with `accounts`, and otherwise to 0s.
+                description: 'How long the cluster keeps the clients'' usage after the policy is deleted: at most 8784h (366 days). If you create the policy again in that time, it continues with that usage. With 0s, deleting the policy resets all its clients. Defaults to 35d with `accounts`, and otherwise to 0s.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -195,7 +195,10 @@ spec:
                       - Balance
                       type: string
                     blockFor:
-                      description: 'A client that this limit denies stays blocked for this long: from `window` to 8784h (366 days). For `FixedWindow`, `SlidingWindow` and `TokenBucket`.'
+                      description: |-
+                        A client that this limit denies stays blocked for this long: at least `window`, and at most 8784h (366 days). Only for `FixedWindow`, `SlidingWindow` and `TokenBucket`.
+
+                        It cannot be combined with `unit`, `accounts`, `overdraft: Allow`, `consistency: Leased` (a lease would admit a blocked client) or `countBy: []` (one client would block everybody).
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -211,7 +214,7 @@ spec:
                       nullable: true
                       type: integer
                     holdTimeout:
-                      description: The longest time, from 1s to 24h, for which a reservation takes slots of a `Concurrency` limit without being renewed. If a client vanishes, its slots are free again after that.
+                      description: 'Required for `Concurrency`: how long a reservation can hold slots without a renewal, from 1s to 24h. If a client vanishes, its slots are free again after that.'
                       maxLength: 40
                       nullable: true
                       pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -233,7 +236,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     overflowTo:
-                      description: 'The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken once: from what is left of the period, and the rest from the balance.'
+                      description: 'The name of a `Balance` with the same unit that pays for what exceeds this `CalendarWindow`. A cost is then taken once: from what is left of the period, and the rest from the balance. Two limits cannot share a balance. A limit with `overflowTo` cannot be `soft`; make its balance soft instead.'
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -259,7 +262,7 @@ spec:
                       nullable: true
                       type: integer
                     timeZone:
-                      description: The IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
+                      description: The case-sensitive IANA time zone of a `CalendarWindow`, such as `Europe/Berlin`. Defaults to `UTC`.
                       maxLength: 64
                       nullable: true
                       pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -350,12 +353,12 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               match:
-                description: Conditions that one descriptor must fulfil together. Without them, the policy applies to every descriptor of the domain that has the `countBy` keys.
+                description: Conditions that one descriptor must all meet. Duplicates are refused. Without conditions, the policy applies to every descriptor of the domain that has the `countBy` keys.
                 items:
                   description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                   properties:
                     any:
-                      description: '`true` matches every value.'
+                      description: '`true` matches every value. `false` is not allowed.'
                       nullable: true
                       type: boolean
                       x-kubernetes-validations:
@@ -406,7 +409,10 @@ spec:
                       nullable: true
                       type: string
                     template:
-                      description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
+                      description: |-
+                        The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. A template starts with `/` and has at most 256 bytes. It must not contain `?`, `#`, `%` or a segment such as `:id`.
+
+                        Its key cannot be in `countBy`, because each spelling of a path would get its own counter. A template is not allowed with `not` or in an override, because some spellings of other paths would escape the limit. It cannot be combined with `accounts` either.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -451,7 +457,7 @@ spec:
                 - Allow
                 type: string
               overdraft:
-                description: 'What a request may charge when less is left than it needs. `Allow` admits it as long as anything is left, and charges everything: for costs that are known only afterwards.'
+                description: What happens to a request that needs more quota than is left. `Allow` admits it if any quota is left, and charges it in full. Use that for costs that are known only afterwards.
                 enum:
                 - Deny
                 - Allow
@@ -465,12 +471,12 @@ spec:
                       description: '`true` exempts these requests from the policy: it neither counts nor denies them.'
                       type: boolean
                     limits:
-                      description: The limits that differ. Required unless `exempt` is set.
+                      description: 'The limits that differ from the policy. Give either `limits` or `exempt: true`.'
                       items:
                         description: Values that replace those of the limit with the same name. At least one is required.
                         properties:
                           blockFor:
-                            description: 'Always refused: only the policy''s own limit has it.'
+                            description: Not allowed in an override. Set it in the policy's limit.
                             maxLength: 40
                             nullable: true
                             pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -479,7 +485,7 @@ spec:
                             - message: blockFor cannot be changed by an override; set it in the policy's limit, or write a separate policy
                               rule: 'false'
                           burst:
-                            description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it.
+                            description: The capacity of a `TokenBucket` in hits. If only `limit` is given, the capacity equals it. To deny everything, set `limit` to 0, not `burst`.
                             format: int64
                             maximum: 1000000000000000.0
                             minimum: 0.0
@@ -510,7 +516,7 @@ spec:
                             nullable: true
                             type: integer
                           timeZone:
-                            description: The IANA time zone of a `CalendarWindow`.
+                            description: The case-sensitive IANA time zone of a `CalendarWindow`.
                             maxLength: 64
                             nullable: true
                             pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -519,7 +525,7 @@ spec:
                             - message: is not a known time zone; give an IANA name in its exact case, such as Europe/Berlin or UTC
                               rule: self != 'Local' && self < 'a' && timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0
                           window:
-                            description: The window's length.
+                            description: The window's length, from 1ms to 8784h (366 days). Not for `CalendarWindow`, `Concurrency` or `Balance`.
                             maxLength: 40
                             nullable: true
                             pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -543,7 +549,7 @@ spec:
                         description: 'A condition on the entry of a descriptor: a key, and exactly one of `exact`, `in`, `prefix`, `suffix`, `cidr`, `template` and `any`.'
                         properties:
                           any:
-                            description: '`true` matches every value.'
+                            description: '`true` matches every value. `false` is not allowed.'
                             nullable: true
                             type: boolean
                             x-kubernetes-validations:
@@ -594,7 +600,10 @@ spec:
                             nullable: true
                             type: string
                           template:
-                            description: The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. Not with `not`, and not in overrides.
+                            description: |-
+                              The value is a path like this one, such as `/users/{id}/export`. `{name}` and `*` stand for one segment, and a final `**` for zero or more. The query and ASCII case are ignored. A template starts with `/` and has at most 256 bytes. It must not contain `?`, `#`, `%` or a segment such as `:id`.
+
+                              Its key cannot be in `countBy`, because each spelling of a path would get its own counter. A template is not allowed with `not` or in an override, because some spellings of other paths would escape the limit. It cannot be combined with `accounts` either.
                             maxLength: 256
                             nullable: true
                             type: string
@@ -627,7 +636,7 @@ spec:
                       - message: template is not valid in an override, because some spellings of other paths would escape the limit; write a separate policy with this template
                         rule: self.all(m, !has(m.template))
                     priority:
-                      description: Of the overrides that match a request, those with the highest priority come first, however specific the others are. Defaults to 0, and may be negative.
+                      description: If several overrides match a request, the highest priority wins, even over a more specific override. Defaults to 0, and may be negative.
                       format: int32
                       maximum: 2147483647.0
                       minimum: -2147483648.0
@@ -806,18 +815,18 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               denied:
-                description: 'The requests that the nodes denied because of it since each of them started, rounded down, as text: `0`, `20+`, `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.'
+                description: 'How many requests the policy has denied since the nodes started, rounded down, as text: `0`, `20+`, `5k+`. It decreases when a pod restarts, unlike `deniedRequests`, and is updated at most every 30 s.'
                 maxLength: 16
                 nullable: true
                 type: string
               deniedRequests:
-                description: A lower bound of the requests that its cluster denied because of it, rounded down to 1, 2 or 5 times a power of ten. It never decreases, and is updated at most every 30 s.
+                description: A lower bound of the requests that the policy has denied, rounded down to 1, 2 or 5 times a power of ten. It never decreases, and is updated at most every 30 s.
                 format: int64
                 minimum: 0.0
                 nullable: true
                 type: integer
               disabledSince:
-                description: Since when the policy is disabled in its cluster, which no longer admits it. A day later the cluster deletes it and its counters.
+                description: When the cluster stopped admitting the policy and disabled it. A day later, the cluster deletes the policy and its counters.
                 format: date-time
                 nullable: true
                 type: string
@@ -852,7 +861,30 @@ spec:
                       maxLength: 1024
                       type: string
                     reason:
-                      description: 'The kind of warning, in one stable word. `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`. `CountsNothing`: no policy counts the binding''s requests. `DeniesEverything`: the binding reserves more than a limit ever admits. `PartlyHidden`: another override takes precedence for some requests, or for some time. `SlotsNeedReservations`: only reservations take slots of the policy''s `Concurrency` limit. `OverridesStopApplying`: the last edit of the policy has made overrides invalid. `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding. `PlainConnections`: the cluster offers TLS, and the binding''s gateway does not use it yet. `Unverified`: the operator cannot read something that could break a route of the binding. `LikelyMistake`: anything else. Later versions may add reasons.'
+                      description: |-
+                        The kind of warning, in one stable word.
+
+                        `AccountsRetired`: the last edit of the policy has retired accounts, removed `accounts` or `overflowTo`, or lowered `keepPeriods`; or the policy looks like a renamed one with a `Balance`.
+
+                        `CountsNothing`: no policy counts the binding's requests.
+
+                        `DeniesEverything`: the binding reserves more than a limit ever admits.
+
+                        `PartlyHidden`: another override takes precedence for some requests, or for some time.
+
+                        `SlotsNeedReservations`: only reservations take slots of the policy's `Concurrency` limit.
+
+                        `OverridesStopApplying`: the last edit of the policy has made overrides invalid.
+
+                        `DisplacesPolicy`: another extension policy, or its `extProc`, has no effect on a route of the binding.
+
+                        `PlainConnections`: the cluster offers TLS, and the binding's gateway does not use it yet.
+
+                        `Unverified`: the operator cannot read something that could break a route of the binding.
+
+                        `LikelyMistake`: anything else.
+
+                        Later versions may add reasons.
                       maxLength: 64
                       minLength: 1
                       type: string

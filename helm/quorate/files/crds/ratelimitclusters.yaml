@@ -70,7 +70,7 @@ spec:
                 nullable: true
                 properties:
                   descriptors:
-                    description: The entries by which a request is counted.
+                    description: 'The entries by which a request is counted. Each has either `header` or `uri: true`.'
                     items:
                       properties:
                         fromRight:
@@ -115,7 +115,7 @@ spec:
                 - descriptors
                 type: object
               backup:
-                description: 'Scheduled backups. Absent: there are none.'
+                description: 'Scheduled backups, to either `s3` or `claimName`. Absent: there are none.'
                 nullable: true
                 properties:
                   claimName:
@@ -135,7 +135,7 @@ spec:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: Annotations of these pods. They add to those of `spec.podTemplate`, or replace their values.
+                    description: Annotations of the pods of backups and restores. They add to those of `spec.podTemplate`, or replace their values.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -195,7 +195,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       requests:
-                        description: What the scheduler reserves.
+                        description: What the scheduler reserves. A request must not exceed its limit.
                         maxProperties: 8
                         properties:
                           cpu:
@@ -264,7 +264,7 @@ spec:
                         additionalProperties:
                           maxLength: 2048
                           type: string
-                        description: 'Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.'
+                        description: 'More environment variables: only `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`. For the keys, the endpoint and the region, use their own fields.'
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
@@ -289,7 +289,7 @@ spec:
                     - bucket
                     type: object
                   schedule:
-                    description: 'When to make a backup: the schedule of a `CronJob`, such as `0 * * * *` or `@daily`.'
+                    description: 'When to make a backup: the schedule of a `CronJob`, such as `0 * * * *`. The fields are minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-6, Sunday is 0). `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` work too.'
                     maxLength: 128
                     minLength: 1
                     pattern: ^(@[a-z]+( [0-9hms]+)?|[^ =]+( +[^ =]+){4})$
@@ -298,11 +298,11 @@ spec:
                     - message: is not a valid schedule; give minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-6, Sunday is 0), or @hourly, @daily, @weekly, @monthly or @yearly
                       rule: self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every ([0-9]+(h|m|s|ms))+)|([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?(,([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?(,([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/0*[1-9][0-9]*)?(,([*?]|(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0*([1-9]|1[0-2])|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/0*[1-9][0-9]*)?)* +([*?]|(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat))(-(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/0*[1-9][0-9]*)?(,([*?]|(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat))(-(0*[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/0*[1-9][0-9]*)?)*)$')
                   suspend:
-                    description: Whether no further backups are started. One that is running continues.
+                    description: '`true` pauses the schedule. A running backup continues.'
                     nullable: true
                     type: boolean
                   timeZone:
-                    description: 'The time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.'
+                    description: 'The IANA time zone of `schedule`, such as `Europe/Berlin`. Absent: UTC.'
                     maxLength: 64
                     nullable: true
                     pattern: ^[A-Za-z][-+/_A-Za-z0-9]*$
@@ -324,11 +324,11 @@ spec:
                 nullable: true
                 type: integer
               clients:
-                description: 'How clients prove who they are. Absent: they need not.'
+                description: 'TLS and authentication for clients. Give `tlsSecretName`, `tokensSecretName` or both. Absent: neither is used.'
                 nullable: true
                 properties:
                   tlsSecretName:
-                    description: A Secret with `tls.crt` and `tls.key` for these ports and, if clients may show certificates, `ca.crt`.
+                    description: A Secret with `tls.crt` and `tls.key` for the clients' ports. Add `ca.crt` to accept client certificates.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -351,7 +351,7 @@ spec:
                 nullable: true
                 type: integer
               countersMax:
-                description: 'The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent: as many as fit into the memory limit, up to 4000000. A maximum that was set before stays.'
+                description: 'The maximum number of counters in the cluster. A change restarts no pod, and lowering it evicts no counter. Absent: as many as fit into the memory limit, up to 4000000. If a maximum was set explicitly before, the cluster keeps it.'
                 format: uint32
                 maximum: 1000000000.0
                 minimum: 1000.0
@@ -359,7 +359,7 @@ spec:
                 type: integer
               defaultLimit:
                 default: 10/60s
-                description: 'The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. It is used only when the cluster is created.'
+                description: 'The limit for requests that no policy matches: `HITS/WINDOW` for each `client_id`, or `none`. Give 0 to 1000000000000000 hits, and a window from 1ms to 8784h (366 days). The field is read only when the cluster is created, and cannot change. Use a `QuotaPolicy` afterwards.'
                 maxLength: 45
                 pattern: ^(none|[0-9]{1,16}/([0-9]+[dw]|([0-9]+(h|m|s|ms))+))$
                 type: string
@@ -371,14 +371,14 @@ spec:
                 - message: is used only when the cluster is created, so it cannot change; use a QuotaPolicy instead
                   rule: self == oldSelf
               diskReserve:
-                description: 'Disk space that stays free on each volume. A node with less does not lead. Absent: 64Mi. A quantity, such as `512Mi` or `1.5Gi`.'
+                description: 'Disk space that stays free on each volume, at most half of `storage.size`. A node with less does not lead. Absent: 64Mi. A quantity, such as `512Mi` or `1.5Gi`.'
                 maxLength: 24
                 minimum: 0.0
                 nullable: true
                 pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$
                 x-kubernetes-int-or-string: true
               drainDelay:
-                description: 'How long a pod that stops or leaves keeps serving, so that the Service and clients with open connections can move to other pods. Requests can fail if it is too short. Absent: 10s.'
+                description: 'How long a pod that stops or leaves keeps serving, from 0s to 5m. In that time, the Service and connected clients move to other pods. Requests can fail if it is too short. Absent: 10s.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -525,7 +525,7 @@ spec:
                     x-kubernetes-list-type: set
                   repository:
                     default: quorate/ratelimiter
-                    description: The image without its tag. The chart's value `nodeImage.repository` sets the default for new clusters.
+                    description: The image without its tag, which is `spec.version`. The chart's value `nodeImage.repository` sets the default for new clusters.
                     maxLength: 255
                     minLength: 1
                     pattern: ^[a-z0-9]([a-z0-9._:/-]*[a-z0-9])?$
@@ -541,7 +541,7 @@ spec:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence.
+                    description: Annotations of every object. Those in `podTemplate`, `service` and `backup` take precedence. The operator reserves `argocd.argoproj.io/sync-options` and `compare-options`, to keep Argo CD from deleting volumes.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -1790,7 +1790,7 @@ spec:
                     - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
                       rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   generation:
-                    description: 'The generation of the pod template. Absent: the newest that the version supports. Set the current generation to keep the template while you upgrade the version.'
+                    description: 'The generation of the pod template. Absent: the newest that the version supports. Set the current generation to keep the template while you upgrade the version. `tls`, `clients`, `ui`, `traces`, `backup` and `restore` need at least generation 2.'
                     format: int32
                     maximum: 3.0
                     minimum: 1.0
@@ -1840,7 +1840,7 @@ spec:
                 properties:
                   replaceLostDiskAfter:
                     default: 2m
-                    description: How long the old member of a pod must be unreachable before the pod's new, empty disk replaces it.
+                    description: 'When a pod returns with an empty disk, its old member is replaced after being unreachable for this long: 10s to 24h.'
                     maxLength: 40
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                     type: string
@@ -1848,7 +1848,7 @@ spec:
                     - message: is out of bounds; give 10s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 1 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 1 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''10s'') && duration(self) <= duration(''24h'')'
                   replaceLostDiskInterval:
-                    description: 'The minimum time between two such replacements, so that a failure that empties one disk after another cannot empty the cluster. It does not apply to a disk whose claim was deleted. Absent: 1h.'
+                    description: 'The minimum time between two replacements of lost disks, from 10s to 24h. It protects the data from a failure that wipes one disk after another. It does not apply to a disk whose claim was deleted. Absent: 1h.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1887,7 +1887,7 @@ spec:
                 x-kubernetes-list-type: map
               replicas:
                 default: 3
-                description: The number of pods. The largest odd number of at most five are voters, and the others are learners, because an even number of voters is no safer.
+                description: The number of pods. One, three or five of them vote, because an even number of voters is no safer. The other pods are learners.
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
@@ -1934,7 +1934,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   requests:
-                    description: What the scheduler reserves.
+                    description: What the scheduler reserves. A request must not exceed its limit.
                     maxProperties: 8
                     properties:
                       cpu:
@@ -1972,7 +1972,7 @@ spec:
                 - message: a request must not exceed its limit; lower the request, or raise the limit
                   rule: '!has(self.requests) || !has(self.limits) || !has(self.requests.memory) || !has(self.limits.memory) || (self.requests.memory == string(self.requests.memory) ? quantity(self.requests.memory) : quantity(''0'').add(int(self.requests.memory))).compareTo((self.limits.memory == string(self.limits.memory) ? quantity(self.limits.memory) : quantity(''0'').add(int(self.limits.memory)))) <= 0'
               restore:
-                description: 'The backup from which the cluster starts, unless it or its claims have data. Absent: it starts empty.'
+                description: 'The backup from which a new cluster starts. Ignored if the cluster or its claims have data. Absent: the cluster starts empty.'
                 nullable: true
                 properties:
                   claimName:
@@ -1989,7 +1989,7 @@ spec:
                     pattern: ^(s3://)?[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*/?$
                     type: string
                   lockPause:
-                    description: 'How long the new cluster grants no locks and slots, because holders since the backup are unknown. Absent: the longest `ttl` plus `lockDelay` ever granted, at least 1m.'
+                    description: 'How long the new cluster grants no locks and slots, from 0s to 24h. Clients may still hold some that they acquired after the backup. Absent: the longest `ttl` plus `lockDelay` ever granted, at least 1m.'
                     maxLength: 40
                     nullable: true
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -1998,7 +1998,7 @@ spec:
                     - message: is out of bounds; give 0s to 24h
                       rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 1 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''24h'')'
                   optional:
-                    description: Whether a new cluster starts empty if the directory `from` has no backup. A cluster that has lost its data never does.
+                    description: Whether a new cluster starts empty if the directory `from` has no backup. `from` must then end with `/`. A cluster that has lost its data never starts empty.
                     nullable: true
                     type: boolean
                   s3:
@@ -2027,7 +2027,7 @@ spec:
                         additionalProperties:
                           maxLength: 2048
                           type: string
-                        description: 'Further variables of the command: `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`.'
+                        description: 'More environment variables: only `AWS_*`, `HTTPS_PROXY` and `NO_PROXY`. For the keys, the endpoint and the region, use their own fields.'
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
@@ -2054,7 +2054,7 @@ spec:
                 properties:
                   progressDeadline:
                     default: 10m
-                    description: The time after which an operation is reported as stalled. It still continues. If `drainDelay` is set, twice that delay is added. So is the time for which a pod has waited for running responses.
+                    description: The time after which an operation is reported as stalled, from 30s to 24h. The operation still continues. The deadline is extended by twice `drainDelay`, if that is set, and by the time that a pod has waited for running responses.
                     maxLength: 40
                     pattern: ^([0-9]+(w|d|h|m|s|ms))+$
                     type: string
@@ -2077,7 +2077,7 @@ spec:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: Its annotations, such as those that configure a load balancer.
+                    description: The annotations of the Service, such as those that configure a load balancer.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -2090,7 +2090,7 @@ spec:
                     description: Whether there is also the headless Service `NAME-ready--peers`. Its name resolves to all ready pods, so that gRPC clients can spread their requests.
                     type: boolean
                   trafficDistribution:
-                    description: 'Which pods it prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.'
+                    description: 'Which pods the Service prefers. `PreferSameZone` and `PreferSameNode` need Kubernetes 1.34. Absent: none.'
                     enum:
                     - PreferClose
                     - PreferSameZone
@@ -2120,7 +2120,7 @@ spec:
                     properties:
                       onDelete:
                         default: Retain
-                        description: What happens to them when the cluster is deleted.
+                        description: What happens to the volumes when the cluster is deleted.
                         enum:
                         - Retain
                         - Delete
@@ -2135,7 +2135,7 @@ spec:
                     type: object
                   size:
                     default: 1Gi
-                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion. A quantity, such as `512Mi` or `1.5Gi`.
+                    description: The size of the volume, at least 256Mi. It can grow if the storage class allows volume expansion, but cannot shrink below `status.capacity.storage`. A quantity, such as `512Mi` or `1.5Gi`.
                     maxLength: 24
                     minimum: 0.0
                     nullable: true
@@ -2152,7 +2152,7 @@ spec:
                     type: string
                 type: object
               streamDrainTimeout:
-                description: 'How long a pod waits after `drainDelay` for running responses, so that it charges their true costs. The grace period of the pods is both times, and 20s more. Absent: 2m, but 12s before generation 3 of the pod template. With one replica, 2m means 12s, because Envoy may reach no pod meanwhile; any other value applies.'
+                description: 'How long a pod waits after `drainDelay` for running responses, so that it can charge their real costs: 0s to 1h. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -2234,7 +2234,7 @@ spec:
                     - Secret
                     type: string
                   issuerRef:
-                    description: The issuer of cert-manager.
+                    description: 'The issuer of cert-manager. Required for `issuer: CertManager`, and not allowed otherwise.'
                     nullable: true
                     properties:
                       group:
@@ -2259,19 +2259,19 @@ spec:
                     type: object
                   mode:
                     default: Require
-                    description: Whether nodes encrypt, and refuse others. A running cluster changes without interrupting requests.
+                    description: Whether nodes require TLS from each other. You can change it in a running cluster without interrupting requests.
                     enum:
                     - Require
                     - Plain
                     type: string
                   rotate:
-                    description: Any text. When it changes, the operator replaces all authorities, certificates and keys of the cluster.
+                    description: Any text. When it changes, the operator replaces all CAs, certificates and keys of the cluster.
                     maxLength: 63
                     minLength: 1
                     nullable: true
                     type: string
                   secretName:
-                    description: The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster's namespace. The certificate must contain the URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`.
+                    description: 'The Secret with `tls.crt`, `tls.key` and `ca.crt`, in the cluster''s namespace. The certificate must contain the URI `quorate://NAMESPACE/CLUSTER/node` and the DNS name `node.quorate.internal`. Required for `issuer: Secret`, and not allowed otherwise.'
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2295,7 +2295,7 @@ spec:
                     type: string
                   oneIn:
                     default: 100
-                    description: One of how many requests is traced, apart from those whose sender asks for it.
+                    description: 'The sampling rate: nodes trace 1 in this many requests, and also those that the caller has sampled.'
                     format: uint32
                     maximum: 1000000000.0
                     minimum: 1.0
@@ -2305,7 +2305,7 @@ spec:
                 type: object
               ui:
                 default: false
-                description: Whether each node serves a page about the cluster at `/ui` on its data port. Everybody who reaches the port can then see the names of clients and how much they use, unless `clients` asks for tokens.
+                description: Whether each node serves the web UI at `/ui` on its data port. Everybody who reaches the port can then see the names of clients and how much they use, unless `clients` asks for tokens.
                 type: boolean
               version:
                 description: The limiter's version, which is the image's tag. Upgrading the operator does not change it and restarts no pods.
@@ -2331,7 +2331,7 @@ spec:
                     format: date-time
                     type: string
                   lastFailure:
-                    description: Why it failed.
+                    description: Why the last failed backup failed.
                     maxLength: 512
                     nullable: true
                     type: string
@@ -2350,7 +2350,7 @@ spec:
                     type: string
                 type: object
               capacity:
-                description: The bound of counters, what they need, and the size of the volumes.
+                description: The maximum number of counters, the memory and disk space that they need, and the size of the volumes.
                 nullable: true
                 properties:
                   countersMax:
@@ -2393,7 +2393,7 @@ spec:
                     x-kubernetes-int-or-string: true
                 type: object
               certificateExpiresAt:
-                description: When the certificate that the nodes show each other expires. It is renewed after two thirds of its time, unless no operator manages the cluster.
+                description: When the nodes' peer certificate expires. It is renewed after two thirds of its lifetime, unless no operator manages the cluster.
                 format: date-time
                 type: string
               clusterId:
@@ -2510,7 +2510,7 @@ spec:
                 properties:
                   outdatedClaims:
                     default: []
-                    description: The uids of the claims that had another class when it changed.
+                    description: The uids of the claims to replace, because the storage class has changed.
                     items:
                       maxLength: 253
                       type: string
@@ -2518,7 +2518,7 @@ spec:
                     type: array
                   outdatedPods:
                     default: []
-                    description: The uids of the pods that it has yet to restart.
+                    description: The uids of the pods that the operator has yet to restart.
                     items:
                       maxLength: 253
                       type: string
@@ -2597,7 +2597,7 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
+                        description: The number of objects from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
@@ -2627,7 +2627,7 @@ spec:
                         type: integer
                       retainedCount:
                         default: 0
-                        description: The number of those from before an adoption or a restore. They stay in force although their resources have not been applied yet.
+                        description: The number of objects from before an adoption or a restore. They stay in force although their resources have not been applied yet.
                         format: int64
                         type: integer
                     type: object
@@ -2639,7 +2639,7 @@ spec:
                     maxItems: 64
                     type: array
                   retainedCount:
-                    description: The number of such policies; absent if there are none.
+                    description: The number of retained policies; absent if there are none.
                     format: int64
                     nullable: true
                     type: integer
