@@ -1,13 +1,13 @@
 //! Nodes stop, restart and die while requests run.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use http_body_util::BodyExt as _;
 use quorate_harness::accounts::account_policy;
 use quorate_harness::client::{Client, limit, policy};
-use quorate_harness::cluster::{ClusterBuilder, Signal, TIMEOUT, eventually, figure};
+use quorate_harness::cluster::{ClusterBuilder, Signal, TIMEOUT, eventually, figure, poll_every};
 use serde_json::json;
 use tokio::net::TcpStream;
 
@@ -89,23 +89,30 @@ async fn response_loses_no_chunk_that_is_in_flight_when_its_node_lets_it_go() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_leader_cuts_only_its_own_streams_and_none_passes_over_the_limit() {
-    const OPEN: u64 = 30;
+    const OPEN_MIN: u64 = 30;
     const LIMIT: u64 = 100;
     let policy = account_policy(&monthly(LIMIT, 1_000_000).into(), &[]);
     let scene = Scene::of(ClusterBuilder::new(3).under_load(), &policy, &json_costs(), &[]).await;
     scene.wait_until_envoy_uses_all_nodes().await;
     let earlier_requests = scene.model.requests();
-    let opened = join_all((0..OPEN).map(async |_| scene.events("acme", "a").await.unwrap())).await;
+    let mut opened = join_all((0..OPEN_MIN).map(async |_| scene.events("acme", "a").await.unwrap())).await;
     let leader = scene.cluster.node(scene.cluster.leader().await);
-    let on_leader = leader.client().metric("quorate_ext_proc_streams").await.unwrap();
-    assert!((1..OPEN).contains(&on_leader), "{on_leader}");
+    // Envoy may skip a node that it has already used, until that node's first health check takes effect.
+    let on_leader = poll_every(Duration::from_millis(500), TIMEOUT, "the leader has a stream", async || {
+        opened.push(scene.events("acme", "a").await.unwrap());
+        let streams = leader.client().metric("quorate_ext_proc_streams").await?;
+        if streams > 0 { Ok(streams) } else { Err("it has none".to_owned()) }
+    })
+    .await;
+    let open = opened.len() as u64;
+    assert!((1..open).contains(&on_leader), "{on_leader}");
     leader.kill();
 
     // These wait for the election, and so do the settlements of the streams.
     scene.model.finish("a");
     let responses = join_all((0..LIMIT).map(|_| scene.get("acme", "/"))).await;
     let count = |expected| responses.iter().filter(|response| decision(response) == expected).count() as u64;
-    assert_eq!((count((200, "admit")), count((429, "deny"))), (LIMIT - OPEN, OPEN));
+    assert_eq!((count((200, "admit")), count((429, "deny"))), (LIMIT - open, open));
     assert_eq!(scene.model.requests() - earlier_requests, LIMIT);
     let completed = join_all(opened.into_iter().map(Events::completes)).await;
     assert_eq!(completed.into_iter().filter(|is_whole| !is_whole).count() as u64, on_leader);

@@ -70,17 +70,33 @@ struct Call {
     body: Incoming,
 }
 
+async fn open_call(scene: &Scene, model: &str, output: u64) -> Call {
+    let key = format!("{model}-{output}");
+    let call = json!({"model": model, "stream": true, "max_tokens": output});
+    let request = Request::post(CHAT).header("host", "envoy").header("content-type", "application/json");
+    let request = request.header("authorization", format!("Bearer {key}"));
+    let response = scene.open(request.body(Full::<Bytes>::from(call.to_string())).unwrap()).await;
+    assert_eq!(response.status(), 200, "{response:?}");
+    Call { key, tokens: INPUT + output, body: response.into_body() }
+}
+
 async fn open_calls(scene: &Scene, model: &str, count: u64) -> Vec<Call> {
-    let open = async |output: u64| {
-        let key = format!("{model}-{output}");
-        let call = json!({"model": model, "stream": true, "max_tokens": output});
-        let request = Request::post(CHAT).header("host", "envoy").header("content-type", "application/json");
-        let request = request.header("authorization", format!("Bearer {key}"));
-        let response = scene.open(request.body(Full::<Bytes>::from(call.to_string())).unwrap()).await;
-        assert_eq!(response.status(), 200, "{response:?}");
-        Call { key, tokens: INPUT + output, body: response.into_body() }
-    };
-    join_all((1..=count).map(open)).await
+    join_all((1..=count).map(|output| open_call(scene, model, output))).await
+}
+
+/// Opens at least `count` calls, and more until one passes through `node`. Envoy uses all nodes while most are unchecked,
+/// so a node that it has used may get no calls until its own health check takes effect.
+async fn open_calls_through(scene: &Scene, node: &Node, model: &str, count: u64) -> Vec<Call> {
+    let mut calls = open_calls(scene, model, count).await;
+    eventually(TIMEOUT, "the node has a stream", async || {
+        if open_streams(node).await? > 0 {
+            return Ok(());
+        }
+        calls.push(open_call(scene, model, calls.len() as u64 + 1).await);
+        Err("it has none".to_owned())
+    })
+    .await;
+    calls
 }
 
 /// Ends the calls to a model, and checks that each arrives whole and is charged its tokens, as `reader` sees them.
@@ -119,7 +135,7 @@ async fn rolling_restart_charges_each_stream_its_true_tokens() {
     let scene = start(ClusterBuilder::new(3)).await;
     for (at, node) in scene.cluster.nodes().iter().enumerate() {
         scene.wait_until_envoy_uses_all_nodes().await;
-        let calls = open_calls(&scene, node.name(), STREAMS).await;
+        let calls = open_calls_through(&scene, node, node.name(), STREAMS).await;
         let own = open_streams(node).await.unwrap();
         assert!(own > 0);
         node.signal(Signal::TERM);
@@ -135,7 +151,7 @@ async fn rolling_restart_charges_each_stream_its_true_tokens() {
         finish(&scene, node.name(), calls, other).await;
         assert_eq!(awaited, Ok(own), "it serves its metrics while it waits");
         assert!(node.wait_for_exit(TIMEOUT).await.success());
-        figure(&format!("{} waited for {own} of {STREAMS} streams, and all were charged exactly", node.name()));
+        figure(&format!("{} waited for {own} streams, and all were charged exactly", node.name()));
         node.start();
         node.wait_until_ready().await;
     }
@@ -148,7 +164,7 @@ async fn decommissioned_leader_stays_a_member_until_its_streams_are_settled() {
     let leader = scene.cluster.leader().await;
     let leaving = scene.cluster.node(leader);
     let other = scene.cluster.node((leader + 1) % 3);
-    let calls = open_calls(&scene, "long", STREAMS).await;
+    let calls = open_calls_through(&scene, leaving, "long", STREAMS).await;
     assert!(open_streams(leaving).await.unwrap() > 0);
     decommission(leaving).await;
     leaving.wait_for_log("waiting for running responses").await;
@@ -168,7 +184,7 @@ async fn endless_stream_delays_a_removal_only_for_the_timeout() {
     let scene = start(ClusterBuilder::new(2).set("STREAM_DRAIN_TIMEOUT", "1s")).await;
     scene.wait_until_envoy_uses_all_nodes().await;
     let leaving = scene.cluster.node(1 - scene.cluster.leader().await);
-    let calls = open_calls(&scene, "endless", 20).await;
+    let calls = open_calls_through(&scene, leaving, "endless", 20).await;
     decommission(leaving).await;
     let log = leaving.wait_for_log("was removed").await;
     assert!(log.contains("raise STREAM_DRAIN_TIMEOUT"), "{log}");
