@@ -195,7 +195,9 @@ typescript_client_from_git_gets_a_decision() {
 }
 
 every_other_block_of_the_guide_has_run() {
-  same "$(sed -n '/^```./{n;p}' "$repository/docs/guides/install.md" | grep -vxFf blocks | cut -d ' ' -f 1,2)" $'curl -X\nmake dist'
+  # The second and third are fragments of YAML, not commands.
+  local not_run=$'curl -X\nimage: {repository:\ninheritedMetadata:\nmake dist'
+  same "$(sed -n '/^```./{n;p}' "$repository/docs/guides/install.md" | grep -vxFf blocks | cut -d ' ' -f 1,2)" "$not_run"
 }
 
 # Six ports that neither TCP nor UDP uses.
