@@ -10,7 +10,7 @@ use crate::{LineFormat, ListFormat, flag, name_of};
 pub const INCOMPLETE_CSV: &str = "\r\n\"INCOMPLETE: this export broke off\r\n";
 /// The exit code of `--complete` if periods were lost.
 pub const LOST_EXIT_CODE: u8 = 3;
-/// The end mark that tells the plugin that periods were lost.
+/// The end mark of an export with lost periods, which the plugin reads.
 pub const LOST_MARK: &str = "lost";
 
 /// What follows the policy in `accounts`.
