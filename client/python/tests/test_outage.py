@@ -242,6 +242,16 @@ def test_probes_stop(connect: Connect, gate: Gate, monkeypatch: pytest.MonkeyPat
     assert not is_known(caller.client)
 
 
+def test_call_that_has_waited_for_a_minute_finds_an_outage(connect: Connect, gate: Gate) -> None:
+    caller = connect(gate.url, on_unavailable="allow")
+    check = caller.check("a", wait=600)
+    request = gate.next()
+    outage_of(caller.client)._state.called_at -= _outage_state.IDLE_MAX_MS
+    request.answer(503, {})
+    eventually(lambda: is_known(caller.client))
+    assert check.result().admitted
+
+
 def test_outage_outlasts_loops_whose_callers_cancel(gate: Gate) -> None:
     client = AsyncClient(gate.url, timeout=PATIENCE, on_unavailable="allow")
 

@@ -53,7 +53,11 @@ export class Outage {
   /** Records that a call which fails open has got no decision, or has found an overdue node. */
   suspect(domain: string, reason: string, now: number): void {
     this.reason = reason;
-    if (this.#state.phase === "normal") this.#domain = domain;
+    if (this.#state.phase === "normal") {
+      this.#domain = domain;
+      // The call may have waited for quota for so long that the client would count as idle.
+      this.called(now);
+    }
     this.#handle("failure", now);
   }
 

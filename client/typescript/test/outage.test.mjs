@@ -72,6 +72,18 @@ test("waiting check is released 3.5 s after a call has found the node overdue", 
   assert.ok((await first).admitted);
 });
 
+test("reservation that has waited for over a minute is released by an outage", async (t) => {
+  let answer;
+  const { node, clock, client } = await setUp(t, () => new Promise((resolve) => (answer = resolve)));
+  const reserving = client.reserve("a", { waitMs: 600_000 });
+  await clock.advance(61_000, 1000);
+  node.handle = frozen;
+  answer([503, { error: "stopping", code: "not_ready" }]);
+  const { value, ms } = await clock.measure(reserving);
+  assert.deepEqual([value.decision.admitted, value.decision.unavailable], [true, true]);
+  assert.ok(ms < 4000, `${ms} ms`);
+});
+
 test("calls that fail closed, reports and patient calls wait in a known outage", async (t) => {
   const { clock, client } = await inOutage(t, frozen);
   assert.equal((await clock.measure(client.check("a", { onUnavailable: "deny", timeoutMs: 200 }))).ms, 250);

@@ -92,6 +92,9 @@ class Outage:
 
     def suspect(self) -> None:
         """Begins a suspicion, unless there is one."""
+        if self._state.phase == "normal":
+            # The call may have waited for quota for so long that the client would count as idle.
+            self._state.step("call", _now_ms())
         self._handle("failure")
 
     def end(self) -> None:
@@ -128,7 +131,7 @@ class Outage:
 
     def _suspect_if_overdue(self) -> None:
         if self._state.phase == "normal" and self._options.nodes.overdue():
-            self.suspect()
+            self._handle("failure")
 
     def _handle(self, event: OutageEvent) -> None:
         with self._mutex:
