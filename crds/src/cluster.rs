@@ -135,10 +135,10 @@ pub struct RateLimitClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "5m")).message("is out of bounds; give 0s to 5m"))]
     pub drain_delay: Option<Duration>,
-    /// How long a pod waits after `drainDelay` for running responses, so that it can charge their real costs: 0s to 1h.
-    /// The pods' grace period is `drainDelay + streamDrainTimeout + 20s`. Absent: 2m, or 12s if
-    /// `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may
-    /// have no pod to call during the wait.
+    /// For bindings that read costs from responses: how long a stopping pod waits after `drainDelay` for responses to
+    /// end, so that it can charge them. Give 0s to 1h. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With
+    /// one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait. The
+    /// pods' grace period is `drainDelay + streamDrainTimeout + 20s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "1h")).message("is out of bounds; give 0s to 1h"))]
     pub stream_drain_timeout: Option<Duration>,
@@ -185,8 +185,8 @@ pub struct RateLimitClusterSpec {
     )]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub allowed_namespaces: Vec<String>,
-    /// In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` admits a
-    /// namespace only for the domain of its own name.
+    /// In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` gives each
+    /// namespace only the domain of the same name: the namespace `shop` gets the domain `shop`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub tenants: Vec<Tenant>,

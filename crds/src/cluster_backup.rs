@@ -49,7 +49,7 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub claim_name: Option<String>,
-    /// The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 and 512Mi.
+    /// The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 CPU and 512Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
     /// Labels of the pods of backups and restores. They add to those of `spec.podTemplate`, or replace their values.

@@ -57,7 +57,7 @@ pub struct RateLimitClusterStatus {
     /// The leader's term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
-    /// The members of the committed configuration.
+    /// The nodes that belong to the cluster, according to the committed Raft configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["id".to_owned()]))]
@@ -65,7 +65,7 @@ pub struct RateLimitClusterStatus {
     /// The versions of the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
-    /// The feature level: the highest that all members support.
+    /// A number for the set of features that the cluster offers: the highest level that all members support.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<i64>,
     /// When the nodes' peer certificate expires. It is renewed after two thirds of its lifetime, unless no operator

@@ -27,7 +27,7 @@ use crate::binding_status::QuotaBindingStatus;
     derive = "PartialEq",
     // Tools such as gwctl find the policies of Gateway API by this label.
     label("gateway.networking.k8s.io/policy", "Direct"),
-    doc = "Applies the QuotaPolicies of a domain to HTTPRoutes, and says where a request's keys and costs come from.",
+    doc = "Applies the QuotaPolicies of a domain to HTTPRoutes, and says how to identify and charge their clients.",
     printcolumn(name = "Routes", type_ = "string", json_path = ".status.routes"),
     printcolumn(name = "Domain", type_ = "string", json_path = ".spec.domain"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),

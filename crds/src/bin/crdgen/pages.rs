@@ -26,7 +26,7 @@ pub fn resources(definitions: &[CustomResourceDefinition]) -> Result<String, Box
         * The key of a label or annotation has up to 63 letters, digits, `-`, `_` and `.`, after an optional DNS name \
         and `/`.\n\
         * The operator reserves the keys `quorate.dev/*` and `app.kubernetes.io/{name,instance,component,managed-by}`. \
-        You cannot set them on the objects of a cluster.\n\
+        You cannot use them for labels or annotations in the spec of a RateLimitCluster.\n\
         * The name of a RateLimitCluster has at most 40 lower case letters, digits and `-`, and starts with a letter. \
         It must not end in `-peers`, which is the suffix of the Service through which nodes find each other.\n"
         .to_owned();
@@ -136,10 +136,11 @@ pub fn conditions() -> Result<String, Box<dyn Error>> {
     page.push_str(
         "\nWhile an object does not match its spec, it also has `Reconciling=True`, or `Stalled=True` if somebody must \
          act. Flux, Argo CD and `kubectl` plugins [read these two conditions](../guides/gitops.md) to wait for a \
-         rollout. Both repeat the reason of another condition. If a change to another object could fix the problem, \
-         `Stalled` appears only after 60 s.\n\n\
-         A QuotaBinding also has `Accepted` and `Enforced` for each entry of `status.ancestors`, like other policies of \
-         Gateway API. It shares most reasons with QuotaPolicy.\n",
+         rollout. Their reason is copied from one of the conditions in the table.\n\n\
+         Some problems can be fixed by a change to another object: for example, a policy names a cluster that does not \
+         exist yet. For such a problem, `Stalled` appears only after 60 s.\n\n\
+         A QuotaBinding also reports `Accepted` and `Enforced` for each Gateway of its routes. These conditions are in \
+         `status.ancestors`, as Gateway API specifies. Most reasons of a QuotaPolicy also apply to a QuotaBinding.\n",
     );
     page.push_str("\n## Reasons\n\n| reason | reported as | meaning | what to do |\n|---|---|---|---|\n");
     let mut reasons = Reason::ALL.to_vec();
