@@ -119,9 +119,10 @@ enum Command {
         #[command(flatten)]
         args: RestoreArgs,
     },
-    /// Rebuild a cluster that has lost its quorum for good from its most recent survivor. Run it again after an interruption
+    /// Rebuild a cluster that has permanently lost its quorum
     ///
-    /// See docs/guides/restore.md#recover-from-a-lost-quorum.
+    /// The command uses the surviving pod with the most recent data. If the command is interrupted, run it again. See
+    /// docs/guides/restore.md#recover-from-a-lost-quorum.
     Recover {
         /// The name of the RateLimitCluster
         cluster: String,
@@ -131,9 +132,10 @@ enum Command {
         #[command(flatten)]
         args: RestoreArgs,
     },
-    /// Assign objects without an owner to their cluster, as after a restore by Velero. Restarts no pod
+    /// Make a RateLimitCluster the owner of its Kubernetes objects again. Restarts no pod
     ///
-    /// See docs/guides/restore.md#adopt-a-cluster-that-velero-has-restored.
+    /// Use it when the objects have no owner references, as after a restore by the backup tool Velero. See
+    /// docs/guides/restore.md#adopt-a-cluster-that-velero-has-restored.
     Adopt {
         /// The name of the RateLimitCluster
         cluster: String,

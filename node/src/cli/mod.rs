@@ -90,8 +90,8 @@ pub enum Command {
     Replay(replay::ReplayArgs),
     /// Apply files of policies, overrides and bindings to a cluster
     ///
-    /// By default, the files replace all policies of the owner `api`. With --prune=false, nothing is deleted. Needs an
-    /// admin port. See docs/guides/policies.md#through-the-http-api.
+    /// By default, the files replace all policies that were created with `apply` or through the HTTP API. With
+    /// --prune=false, nothing is deleted. Needs an admin port. See docs/guides/policies.md#through-the-http-api.
     Apply(apply::ApplyArgs),
     /// List policies, overrides or bindings, or print one of them
     ///
@@ -122,7 +122,8 @@ pub enum Command {
     Accounts(accounts::AccountsArgs),
     /// Grant or refund quota, set a client's usage, or delete its account
     ///
-    /// Needs an admin port, or a token. See docs/guides/accounts.md#adjust-an-account.
+    /// Needs an admin port, or a token with the role `adjust` to use the data port. See
+    /// docs/guides/accounts.md#adjust-an-account.
     #[command(after_help = accounts::adjust::HELP)]
     Adjust(accounts::adjust::AdjustArgs),
     /// Show which accounts have reached a threshold
@@ -169,8 +170,8 @@ pub enum Command {
     Restore(backup::RestoreArgs),
     /// Verify and describe a backup, or a stopped node's data directory
     ///
-    /// For a data directory, it prints the identity, the snapshot and the log. See
-    /// docs/debugging.md#inspect-a-data-directory.
+    /// For a data directory, it prints the ids of the node and its cluster, and describes the latest snapshot and the
+    /// Raft log. See docs/debugging.md#inspect-a-data-directory.
     Inspect(inspect::InspectArgs),
 }
 

@@ -21,8 +21,8 @@ const CHILD: &str = "Running as a child process";
 pub struct ServeArgs {
     /// The name of this node, unique in the cluster [default: the host name]
     ///
-    /// Use 1 to 63 letters, digits, `.`, `_` and `-`. On Kubernetes it is the pod's name. The node whose name sorts
-    /// first bootstraps the cluster.
+    /// Use 1 to 63 letters, digits, `.`, `_` and `-`. On Kubernetes it is the pod's name. When new nodes first start
+    /// together, the one whose name sorts first creates the cluster.
     ///
     /// Example: NODE_ID=node-1
     #[arg(long, env = "NODE_ID", value_name = "NAME", hide_env_values = true, help_heading = IDENTITY)]
@@ -33,8 +33,10 @@ pub struct ServeArgs {
     /// The node creates it if needed. Two processes cannot share a directory: the second refuses to start. RAFT_VOL_DIR
     /// and --raft-vol-dir are aliases. If both variables are set, they must be equal.
     ///
-    /// Set it in a container, because the default changes with the host name. If the directory is empty but the node
-    /// finds data nearby that may be its own, the node exits and prints that path. See
+    /// In a container, always set `DATA_DIR`, because the default changes with the host name.
+    ///
+    /// To avoid starting without its data by mistake, a node with an empty data directory searches nearby directories.
+    /// If one has data that may be its own, the node prints that path and exits. See
     /// docs/guides/nodes.md#keep-the-data-directory.
     ///
     /// Example: DATA_DIR=/var/lib/quorate
@@ -51,18 +53,18 @@ pub struct ServeArgs {
     /// The disk space to keep free on the volume of DATA_DIR [default: 64MiB]
     ///
     /// Give a number with `KiB`, `MiB` or `GiB`, or `Ki`, `Mi` or `Gi`. `0` disables the reserve. A node with less free
-    /// space does not act as leader. If all voters are below the reserve, the cluster makes no decisions until space is
-    /// freed. See docs/guides/runbook.md#disk-space-is-low.
+    /// space than the reserve does not act as leader. If all nodes that could be elected are below the reserve, the
+    /// cluster makes no decisions until space is freed. See docs/guides/runbook.md#disk-space-is-low.
     ///
     /// Example: DISK_RESERVE=256MiB
     #[arg(long, env = "DISK_RESERVE", value_name = "SIZE", hide_env_values = true, help_heading = IDENTITY)]
     pub disk_reserve: Option<String>,
 
-    /// The seed addresses for peer discovery, including this node [default: a single-node cluster]
+    /// The addresses at which the nodes find each other, including this node's [default: a single-node cluster]
     ///
     /// Give a comma-separated list of HOST:DISCOVERY_PORT. A host is an IPv4 address, an IPv6 address in brackets, or a
-    /// DNS name, which may resolve to several addresses that change over time. The list need not name all members,
-    /// because nodes learn about each other through gossip.
+    /// DNS name, which may resolve to several addresses that change over time. The list need not name all nodes,
+    /// because the nodes exchange the addresses that they know.
     ///
     /// Example: `CLUSTERS=10.0.0.1:50011,[fd00::2]:50011,node-3.example:50011`
     #[arg(
@@ -76,9 +78,9 @@ pub struct ServeArgs {
 
     /// How many nodes bootstrap the cluster [default: the number of entries in `CLUSTERS`]
     ///
-    /// This many nodes with an empty data directory must discover each other first. The maximum is 64. The setting is
-    /// required if `CLUSTERS` is one DNS name. A node that already belongs to a cluster ignores it. See
-    /// docs/internals/membership.md#bootstrap.
+    /// A new cluster is created (bootstrapped) once this many nodes with an empty data directory have found each other.
+    /// The maximum is 64. The setting is required if `CLUSTERS` is one DNS name. A node that already belongs to a
+    /// cluster ignores it. See docs/internals/membership.md#bootstrap.
     ///
     /// Give every node the same number, and start exactly that many nodes the first time. Additional nodes join
     /// automatically later. If you start four new nodes that each expect two, they may bootstrap two separate clusters.
@@ -101,9 +103,10 @@ pub struct ServeArgs {
 
     /// The address or DNS name at which other nodes reach this one, without a port [default: the detected address]
     ///
-    /// The node uses BIND_HOST if that is a specific address. Otherwise it uses the source IP address with which it
-    /// reaches the first seed in `CLUSTERS`. A node without seeds uses 127.0.0.1. Set this behind NAT, or if the
-    /// machine has several addresses.
+    /// Set this behind NAT, or if the machine has several addresses.
+    ///
+    /// By default, the node advertises `BIND_HOST` if that is one specific address. Otherwise it advertises the local
+    /// IP address from which it reaches the first entry of `CLUSTERS`, or 127.0.0.1 if `CLUSTERS` is unset.
     ///
     /// Example: ADVERTISE_HOST=10.0.0.7
     #[arg(long, env = "ADVERTISE_HOST", value_name = "HOST", hide_env_values = true, help_heading = CLUSTER)]
@@ -111,9 +114,9 @@ pub struct ServeArgs {
 
     /// The delay before a member with a lost disk is replaced [default: 10s]
     ///
-    /// A member must be unreachable this long before a node with the same name and an empty disk may replace it. The
-    /// leader's setting applies, and the timer restarts when the leader changes. See
-    /// docs/internals/membership.md#lost-disks.
+    /// A node that restarts with an empty disk counts as a new member of the cluster, even under the same name. It may
+    /// replace the old member once that has been unreachable this long. The cluster uses the value set on the leader,
+    /// and the timer restarts when the leader changes. See docs/internals/membership.md#lost-disks.
     ///
     /// Example: REPLACE_LOST_DISK_AFTER=1m
     #[arg(
@@ -127,9 +130,12 @@ pub struct ServeArgs {
 
     /// The minimum time between two replacements of voters with lost disks [default: 1h]
     ///
-    /// If a failure wipes one disk after another, this interval keeps the cluster from losing all its data. The
-    /// leader's setting applies. It does not apply to a member that you remove; see
-    /// docs/guides/nodes.md#remove-a-member.
+    /// When a voting member of the cluster restarts with an empty disk, the leader replaces it automatically. This
+    /// interval slows those replacements, as a safeguard against losing all data to a failure that wipes one disk after
+    /// another.
+    ///
+    /// The cluster uses the value set on the leader. If you remove the old member yourself, the interval does not
+    /// apply; see docs/guides/nodes.md#remove-a-member.
     ///
     /// Example: REPLACE_LOST_DISK_INTERVAL=10m
     #[arg(
@@ -143,17 +149,20 @@ pub struct ServeArgs {
 
     /// How long a node accepts connections after SIGTERM, or before it is removed [default: 10s]
     ///
-    /// The delay gives load balancers time to remove the node. For a member that is being removed, the leader's setting
-    /// applies. See docs/guides/nodes.md#stop-a-node.
+    /// The delay gives load balancers time to stop sending requests to the node. When you remove a node from the
+    /// cluster, the value set on the leader applies, not the node's own. See docs/guides/nodes.md#stop-a-node.
     ///
     /// Example: DRAIN_DELAY=30s
     #[arg(long, env = "DRAIN_DELAY", value_name = "DURATION", hide_env_values = true, help_heading = CLUSTER)]
     pub drain_delay: Option<String>,
 
-    /// How long a node that stops or leaves waits for running responses [default: 2m, but 12s in a pod]
+    /// How long a stopping node waits for responses that Envoy streams through it [default: 2m, but 12s in a pod]
     ///
-    /// After DRAIN_DELAY, a node takes no new streams of external processing, and waits for the open ones. Give the
-    /// process DRAIN_DELAY + STREAM_DRAIN_TIMEOUT + 20 s to stop before it is killed. The operator sets 2m. See
+    /// This matters only if Envoy passes your traffic through the nodes, with its external processing filter. A node
+    /// that stops or leaves the cluster accepts such requests until `DRAIN_DELAY` ends. It then waits up to this long
+    /// for their responses to finish. In the pods that the operator creates, this timeout is 2m by default, not 12s.
+    ///
+    /// Give the process `DRAIN_DELAY` + `STREAM_DRAIN_TIMEOUT` + 20 s to stop before it is killed. See
     /// docs/reference/grpc.md#when-a-node-stops.
     ///
     /// Example: STREAM_DRAIN_TIMEOUT=10m
@@ -251,8 +260,8 @@ pub struct ServeArgs {
 
     /// The directory with the certificates for mutual TLS (mTLS) between nodes [default: not encrypted]
     ///
-    /// It contains `tls.crt`, `tls.key`, the CA certificate `ca.crt`, and optionally `mode`. Both sides present a
-    /// certificate for a node of the same cluster.
+    /// It contains `tls.crt`, `tls.key`, the CA certificate `ca.crt`, and optionally a file named `mode`. When two
+    /// nodes connect, each must present a certificate that was issued for a node of the same cluster.
     ///
     /// The file `mode` lets you enable TLS in a running cluster, in three steps. With `accept`, a node connects in
     /// plaintext, and accepts plaintext and TLS. With `send`, it connects with TLS, and accepts both. With `require`,
@@ -281,9 +290,9 @@ pub struct ServeArgs {
 
     /// The file with the keys for gossip [default: not encrypted]
     ///
-    /// It has up to four base64-encoded 32-byte keys, one per line. A node encrypts gossip with the first key, and
-    /// decrypts it with any of them. The line `plain` in place of a key means unencrypted packets, and `#` begins a
-    /// comment.
+    /// Nodes find each other by exchanging UDP packets, called gossip. The file has up to four base64-encoded 32-byte
+    /// keys, one per line. A node encrypts the packets with the first key, and decrypts them with any of them. The line
+    /// `plain` in place of a key means unencrypted packets, and `#` begins a comment.
     ///
     /// Example: GOSSIP_KEYS_FILE=/etc/quorate/gossip.keys
     #[arg(long, env = "GOSSIP_KEYS_FILE", value_name = "FILE", hide_env_values = true, help_heading = SECURITY)]
@@ -295,8 +304,8 @@ pub struct ServeArgs {
     /// `ratelimiter token`. A line contains the client's name, its roles, the SHA-256 hash of its token, and optionally
     /// the domains that it may use. See docs/guides/security.md#roles.
     ///
-    /// Write domains without quotes or wildcards. With `cert` in place of the hash, the client authenticates with a
-    /// certificate of that name. A word that begins with `#` starts a comment.
+    /// Write domains without quotes or wildcards. To authenticate a client by a TLS certificate, write `cert` in place
+    /// of the hash. The certificate must have the client's name. A word that begins with `#` starts a comment.
     ///
     /// Example: TOKENS_FILE=/etc/quorate/tokens
     #[arg(long, env = "TOKENS_FILE", value_name = "FILE", hide_env_values = true, help_heading = SECURITY)]
@@ -312,7 +321,8 @@ pub struct ServeArgs {
 
     /// Whether the node reloads POLICIES when the files change [default: false]
     ///
-    /// It reads them every second. Deleting a policy or a limit still needs SIGHUP, because a file may be half saved. See
+    /// The node reads the files every second. It refuses an automatic reload that would delete a policy or a limit,
+    /// because the file may be only half saved. Send SIGHUP to confirm such a deletion. See
     /// docs/reference/policy-files.md#watch-the-files.
     ///
     /// Example: POLICIES_WATCH=true
@@ -321,18 +331,19 @@ pub struct ServeArgs {
 
     /// The limit for clients that no policy matches, or `none` [default: 10/60s]
     ///
-    /// The limit is a fixed window, counted by client_id in the domain `default`. The setting is only read when the
-    /// cluster is bootstrapped; afterwards, change the policy `quorate/default` instead. See
-    /// docs/reference/policies.md#built-in-policies.
+    /// The limit is a fixed window, counted by client_id in the domain `default`. When the cluster is first created, it
+    /// stores this limit as the policy `quorate/default`. Changing the setting later has no effect, so change that
+    /// policy instead. See docs/reference/policies.md#built-in-policies.
     ///
     /// Example: DEFAULT_LIMIT=1000/1h
     #[arg(long, env = "DEFAULT_LIMIT", value_name = "HITS/WINDOW", hide_env_values = true, help_heading = POLICIES)]
     pub default_limit: Option<String>,
 
-    /// Whether the data port resets the counters of any policy [default: true]
+    /// Whether callers of the data port may reset counters in all policies [default: true]
     ///
-    /// Set it to `false` if clients can reach the data port. That disables `POST /rate/reset`, and restricts
-    /// `POST /v1/reset` to policies with `blockFor`. The admin port always serves `POST /v1/reset`.
+    /// Set it to `false` if clients can reach the data port. The data port then refuses `POST /rate/reset`. It accepts
+    /// `POST /v1/reset` only for policies that lock clients out with `blockFor`, so that your application can still
+    /// reset a client after a successful login. The admin port always serves `POST /v1/reset`.
     ///
     /// Example: RATE_RESET=false
     #[arg(long, env = "RATE_RESET", value_name = "BOOL", hide_env_values = true, help_heading = POLICIES)]
@@ -340,8 +351,8 @@ pub struct ServeArgs {
 
     /// Whether the data port serves the web UI at /ui [default: true, but false in a pod]
     ///
-    /// With `false` and without TOKENS_FILE, usage, accounts and events can be read only on the admin port. See
-    /// docs/guides/web-ui.md.
+    /// Unless you set `TOKENS_FILE`, `false` also stops the data port from serving the clients' usage, their billing
+    /// accounts and the events of those accounts. Read them on the admin port instead. See docs/guides/web-ui.md.
     ///
     /// Example: UI=false
     #[arg(long, env = "UI", value_name = "BOOL", hide_env_values = true, help_heading = POLICIES)]
@@ -349,9 +360,11 @@ pub struct ServeArgs {
 
     /// What /v1/authorize counts requests by [default: client_id=header:X-Client-Id]
     ///
-    /// The node builds a descriptor from each request. Give a comma-separated list of up to 16 entries, each
-    /// key=header:NAME or key=uri. key=header:NAME:-2 takes the second entry from the right of a list such as
-    /// `X-Forwarded-For`. See docs/reference/routes/gateways.md#descriptors-from-headers-and-path.
+    /// When a gateway asks `/v1/authorize` about a request, the node builds the descriptor from that request. List up
+    /// to 16 keys, separated by commas: `key=header:NAME` takes the value of a header, and `key=uri` takes the path.
+    ///
+    /// If the header is a list, such as `X-Forwarded-For`, `key=header:NAME:-2` takes its second entry from the right.
+    /// See docs/reference/routes/gateways.md#descriptors-from-headers-and-path.
     ///
     /// Example: AUTHORIZE_DESCRIPTORS=client_id=header:X-Client-Id,path=uri
     #[arg(
@@ -365,10 +378,11 @@ pub struct ServeArgs {
 
     /// The maximum number of connections to the data port and RESP_PORT together [default: 20000]
     ///
-    /// Further connections get an error (503 over HTTP) and are closed. Each connection needs a file descriptor. The
-    /// node raises its open file limit (`ulimit -n`) as far as permitted, and reserves 4096 descriptors for its log,
-    /// its peers and the other ports. It logs a warning if fewer than CONNECTIONS_MAX descriptors remain. See
-    /// docs/guides/nodes.md#open-files.
+    /// Further connections get an error (503 over HTTP) and are closed.
+    ///
+    /// Each connection needs a file descriptor. The node raises its open file limit (`ulimit -n`) as far as permitted,
+    /// and reserves 4096 file descriptors for its log, its peers and the other ports. It logs a warning if fewer than
+    /// `CONNECTIONS_MAX` remain for clients. See docs/guides/nodes.md#open-files.
     ///
     /// Example: CONNECTIONS_MAX=5000
     #[arg(long, env = "CONNECTIONS_MAX", value_name = "NUMBER", hide_env_values = true, help_heading = CAPACITY)]
@@ -377,8 +391,8 @@ pub struct ServeArgs {
     /// The number of threads that serve clients [default: the available CPUs minus one; at least 1, and at most 4
     /// without a CPU quota]
     ///
-    /// Use 1 to 1024. Raft runs on one additional thread. If this is unset, the node uses TOKIO_WORKER_THREADS if that
-    /// is a positive number, and otherwise derives the number from its CPUs. See
+    /// Use 1 to 1024. Raft runs on one additional thread. A positive number in the environment variable
+    /// `TOKIO_WORKER_THREADS` replaces the default, but `CLIENT_THREADS` takes precedence. See
     /// docs/guides/capacity.md#cpu-and-threads.
     ///
     /// Example: CLIENT_THREADS=8
@@ -404,9 +418,10 @@ pub struct ServeArgs {
     /// The levels are `error`, `warn`, `info`, `debug`, `trace` and `off`. Libraries that log every retry are limited
     /// to `error` unless the filter names them. openraft=info shows each step of Raft.
     ///
-    /// A target is the path of the module that logs, and each log line shows it. It begins with quorate_node_server,
-    /// quorate_node_replica, quorate_node_network or quorate_node_storage, or with quorate_node::cli for the commands.
-    /// quorate_node=debug selects all of them. For other accepted targets, see docs/reference/versions.md#log-targets.
+    /// A target is the name of the Rust module that wrote a log line, and is shown in that line. The node's targets
+    /// begin with quorate_node_server, quorate_node_replica, quorate_node_network or quorate_node_storage, or with
+    /// quorate_node::cli for the commands. The filter matches by prefix, so `quorate_node=debug` selects all of them.
+    /// For other accepted targets, see docs/reference/versions.md#log-targets.
     ///
     /// Example: LOG=info,quorate_node_network::gossip=debug
     #[arg(long, env = "LOG", value_name = "FILTER", hide_env_values = true, help_heading = LOGGING)]
@@ -418,9 +433,10 @@ pub struct ServeArgs {
     #[arg(long, env = "LOG_FORMAT", value_name = "FORMAT", hide_env_values = true, help_heading = LOGGING)]
     pub log_format: Option<String>,
 
-    /// Whether each settled call to a model is logged, as a line of JSON [default: false]
+    /// Whether the node logs a line of JSON for each LLM call that it charges [default: false]
     ///
-    /// The line has the call's keys, tokens and cost. It is a diagnostic, not a ledger: lines can be lost. See
+    /// This applies if you count LLM tokens at a gateway. The line has the keys that identify the client, and the
+    /// call's tokens and cost. Do not bill from this log, because lines can be lost. See
     /// docs/reference/model-usage.md#the-call-log.
     ///
     /// Example: LOG_CALLS=true

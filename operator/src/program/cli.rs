@@ -71,7 +71,7 @@ pub enum Command {
     ///
     /// `helm test` runs this command.
     Check,
-    /// Print what the operator would do with the RateLimitCluster on standard input, without doing it
+    /// Read a RateLimitCluster from standard input, and print what the operator would do, without doing it
     ///
     /// `kubectl quorate plan` runs this command.
     Plan,
