@@ -3,9 +3,11 @@ tag:
   x-title: Accounts and events
   x-summary: What each client has used, corrections, and events
   description: |
-    These routes serve policies with [`accounts`](../accounts.md#accounts), on the admin port of any node. The data port can read
-    accounts and events if the node [requires tokens](../../guides/security.md#tokens) or serves the web UI. It can adjust and
-    delete accounts only if the node requires tokens.
+    A policy with [`accounts`](../accounts.md#accounts) records each client's usage for billing, in *periods* such as months.
+
+    The admin port of any node serves all these routes. The data port can read accounts and events if the node
+    [requires tokens](../../guides/security.md#tokens) or serves the web UI. It can adjust and delete accounts only if the node
+    requires tokens.
 
     An unknown or repeated query parameter gets 400, so that an invoice never ignores a misspelled filter.
 
@@ -29,24 +31,28 @@ paths:
         `endedAfter < end <= endedBy`. In UTC, March's period ends at midnight on 1 April, so March's invoice needs
         `endedAfter=2027-03-01T00:00:00Z&endedBy=2027-04-01T00:00:00Z`.
 
-        A list of ended periods says whether it is [complete](../accounts.md#statements). JSON has the fields `complete`,
-        `pending` and `lost`, and both JSON and CSV have the same information in headers. For an invoice, send `complete=true` and
-        check that `lost` gives no reason.
+        A list of ended periods is [complete](../accounts.md#statements) if no period is missing and none can still change. For an
+        invoice, send `complete=true`, so that you get 409 while periods can still change. Also check `lost` in the response: if
+        it has an entry, periods may be missing. Response headers repeat the fields `complete`, `pending` and `lost`, also for
+        CSV.
 
-        CSV is streamed, with a column `client.KEY` for each key, and then
-        `name,unit,start,end,limit,granted,used,reserved,overage,final`. Names are [escaped](../http.md#csv), so use JSON if you
-        need them unchanged.
+        With `format=csv`, the list is streamed. Each key of the client has a column, such as `client.team`, followed by
+        `name,unit,start,end,limit,granted,used,reserved,overage,final`. Client names are [escaped](../http.md#csv), so use JSON
+        if you need them unchanged.
 
         If a CSV export fails partway, the node aborts the response, so your HTTP client reports an error. The node also aborts if
-        it has sent `Quorate-Complete: true`, and periods are then lost during the export.
+        its header `Quorate-Complete: true` stops being true during the export, for example because a client is deleted.
 
         To filter by client, add a parameter such as `key.team=search`. The filter also finds
         [retired](../accounts.md#retired-accounts) periods with more keys, for example from a time when the policy counted by
         `team` and `user`.
 
-        If you give a value for every `countBy` key, the list starts with that one client's periods. The open periods then include
-        usage from before the policy had `accounts`. To find the client's retired periods with more keys, the node goes on to scan
-        all accounts, about 4,000 per page. A later page may therefore be empty and still have `next`.
+        If you filter by every `countBy` key, the list starts with that one client's periods. Later pages have the client's
+        retired periods with more keys. The node finds these by scanning all accounts, about 4,000 per page, so a page may be
+        empty and still have `next`.
+
+        If you have added `accounts` to an existing policy, a filter by every `countBy` key also shows the client's earlier usage
+        in the open periods.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       - name: endedAfter
@@ -145,12 +151,12 @@ paths:
         Name the client with one parameter for each `countBy` key, such as `key.team=search`. Write the values as the list of
         accounts shows them. If the policy counts by subnet, give the subnet, not an address in it.
 
-        The client's events are not deleted. The cluster also remembers the ids of the client's adjustments, so a retried
-        adjustment is not applied again.
+        The client's events are not deleted. The cluster also remembers the ids of the client's adjustments, such as grants of
+        credit, so retrying an old grant does not add the credit again.
 
-        The call also deletes the client's [retired accounts](../accounts.md#retired-accounts), even those with more keys. If the
-        policy once counted by `team` and `user`, `key.team=search` deletes the retired accounts of all users of that team. The
-        node that gets the request logs each deleted period with its figures.
+        The call also deletes the client's [retired accounts](../accounts.md#retired-accounts), which are left over from earlier
+        versions of the policy. If the policy once counted by `team` and `user`, `key.team=search` deletes the retired accounts of
+        all users of that team. The node that gets the request logs each deleted period with its figures.
       parameters:
       - $ref: '#/components/parameters/AccountClient'
       responses:
@@ -173,12 +179,15 @@ paths:
       servers: *both
       security: *read
       description: |
-        The list has every [adjustment](../accounts.md#adjustments) that is still kept, in no particular order. An adjustment of
-        a deleted client has no `client`, so no `key.KEY` selects it.
+        An [adjustment](../accounts.md#adjustments) is a grant of quota, a refund or a correction of usage. Each stays in this
+        list for at least 35 days. If you delete a client, its adjustments lose their field `client`, so a filter such as
+        `key.team=search` no longer finds them.
 
         `endedAfter` and `endedBy` refer to the end of the period that was adjusted, even if that period is still open. For
-        example, a monthly grant made on 10 March is selected by the period's end, 1 April. A balance has no end. An adjustment
-        without an `end` is selected by its own `time` instead, if `endedAfter <= time < endedBy`.
+        example, a monthly grant made on 10 March is selected by the period's end, 1 April.
+
+        Some adjustments have no `end`, such as those of a prepaid balance. They are selected by their own `time`:
+        `endedAfter <= time < endedBy`.
 
         CSV is streamed, with a column `client.KEY` for each key, and then
         `id,name,time,by,grant,used,note,start,end,before.limit,before.planLimit,before.granted,before.used,before.reserved,refund,before.drawn`.
@@ -223,8 +232,8 @@ paths:
       servers: *admin
       security: *adjust
       description: |
-        An [adjustment](../accounts.md#adjustments) creates the account if necessary. It creates no account whose name has an
-        invisible character or a space at one end, because that is almost always a mistake in copying.
+        If the client has no account yet, the [adjustment](../accounts.md#adjustments) creates one. It refuses to do so if a value
+        in `client` has an invisible character, or begins or ends with a space. Such a value is almost always a copying mistake.
 
         ```sh
         curl 127.0.0.1:20101/v1/accounts/default/teams:adjust -d '{"id":"pay-81","client":{"team":"search"},"name":"credit","grant":5000}'

@@ -3,14 +3,15 @@ tag:
   x-title: Bindings
   x-summary: Which requests of a gateway are counted, and by which keys
   description: |
-    These routes read and write [QuotaBindings](../bindings.md). Gateways use a binding through
-    [its authorization route](gateways.md#get-v1bindingsnamespacenameauthorize) or Envoy's external processing.
+    These routes read and write [QuotaBindings](../bindings.md), which say where the keys and costs of a gateway's requests come
+    from. Gateways use a binding through [its authorization route](gateways.md#get-v1bindingsnamespacenameauthorize) or Envoy's
+    external processing filter (`ext_proc`).
 
     Reads return the state that **this node** has applied, and never wait for a leader. A binding that you read lacks `clusterRef`
     and `failOpen`, because nodes do not store these fields.
 
-    Bindings and policies share one revision number, which rises when either changes. A member has applied a binding once the
-    member's `appliedRevision` in [`GET /v1/cluster`](cluster.md#get-v1cluster) has reached the binding's `revision`.
+    Bindings and policies share one revision number, which rises when either changes. A node has applied a binding once the node's
+    `appliedRevision` in [`GET /v1/cluster`](cluster.md#get-v1cluster) has reached the binding's `revision`.
 
 paths:
   /v1/bindings:
@@ -86,8 +87,9 @@ paths:
       servers: *admin
       security: *policy
       description: |
-        **For a day, requests for the deleted binding pass uncounted. After that they are refused**, so remove the binding from
-        the gateway in that time. The same holds for a route that you remove from a binding.
+        **If a gateway still uses the deleted binding, its requests pass uncounted for a day, and are then refused.** So remove
+        the binding from the gateway's configuration within that day. The same happens to the requests of an HTTPRoute that you
+        remove from a binding.
       responses:
         '200':
           description: The binding was deleted, or did not exist.

@@ -3,8 +3,9 @@ tag:
   x-title: Buckets
   x-summary: Clients that register a name and get an id
   description: |
-    These are the routes of the [bucket API](../bucket.md). The paths and error messages of `POST /bucket` and `GET /example`
-    are those of an older rate limiter, so that its clients work unchanged.
+    In the [bucket API](../bucket.md), a client registers a name, and gets an id to send with its requests. The paths and error
+    messages of `POST /bucket` and `GET /example` are those of an older rate limiter, so that programs written for that limiter
+    work unchanged.
 
 paths:
   /bucket:

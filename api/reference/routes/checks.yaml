@@ -36,9 +36,9 @@ paths:
 
         ### Waiting
 
-        With `"wait":"30s"`, a single check waits for quota instead of being denied. It joins the same queue as waiting
-        reservations, and follows [the same rules](reservations.md#waiting-for-quota), but never waits for concurrency slots. Each
-        node serves its waiting checks in order.
+        With `"wait":"30s"`, a single check waits for quota instead of being denied. Each node serves its waiting checks in order.
+        They share their queue and [its rules](reservations.md#waiting-for-quota) with waiting reservations (`POST /v1/holds`).
+        Unlike a reservation, a check never waits for a limit on concurrent requests.
 
         When a node shuts down, its waiting requests get 503 `not_ready`, even if their policies fail open. Send these requests
         again to another node.
@@ -50,14 +50,14 @@ paths:
         To give used hits back to a client, send a check with negative `hits`. A node that has just denied the client may keep
         denying it for up to 80 ms after the refund.
 
-        A refund does not return hits that an open [reservation](reservations.md) holds. This can include a reservation from the
-        last 3 % of the previous window, about 2 s of a one-minute window. The refund may then be smaller by that reservation's
-        hits.
+        If you also [reserve hits](reservations.md) in advance, a refund does not return the hits that are still reserved. An open
+        reservation from the previous window can reduce the refund by its hits too, but only if it was made in that window's last
+        3 %. For a one-minute window, that is about the last 2 s.
 
         ### Batch requests
 
-        A body can contain up to 1000 `checks` of one caller, without `id`, `partial` or `wait`. The header `Idempotency-Key` is ignored.
-        The checks are decided separately and in order, and the results have the same order.
+        To send up to 1000 checks in one request, list them in `checks`. They cannot have `id`, `partial` or `wait`. The header
+        `Idempotency-Key` is ignored. The checks are decided separately and in order, and the results have the same order.
 
         ```console
         $ curl 127.0.0.1:20001/v1/check -d '{"checks":[{"descriptors":[[{"key":"client_id","value":"carol"}]]},{"domain":"nobody","descriptors":[[{"key":"client_id","value":"carol"}]]}]}'
@@ -68,16 +68,17 @@ paths:
         decision is an error; the other checks are not affected. If one check is malformed or forbidden, the whole batch is
         rejected and nothing is charged.
 
-        A batch is not always decided in one step. Some of its checks may be decided later if policies change at that moment, or
-        if a check waits for other nodes to return [leased quota](../policies.md#consistency). A batch with more than about 1,700
-        counters takes up to 8 round trips to the leader, and other requests are decided in between.
+        Other requests may be decided between the checks of a batch. A batch with more than about 1,700 counters takes up to 8
+        round trips to the leader. Some checks may also be delayed if policies change at that moment. With
+        [`consistency: Leased`](../policies.md#consistency), a check may have to wait for quota that other nodes took in advance.
 
         ### Combined checks
 
-        A client can send the checks of unrelated callers as `requests`: up to 1000 bodies of single checks, also with `id` or
-        `partial`, but without `wait`. All client libraries do that for concurrent checks. Each check gets the status, headers and body that it would
-        get alone, so an invalid or forbidden one fails no other. The responses have the order of the requests, but the checks are
-        decided in any order.
+        To send up to 1000 unrelated checks in one HTTP request, list their bodies in `requests`. All client libraries do that for
+        concurrent checks. The checks may have `id` or `partial`, but not `wait`.
+
+        Each check gets the status, headers and body that it would get alone, so an invalid or forbidden check does not affect the
+        others. The responses have the order of the requests, but the checks are decided in any order.
 
         ```console
         $ curl 127.0.0.1:20001/v1/check -d '{"requests":[{"descriptors":[[{"key":"client_id","value":"dan"}]],"id":"a1"}]}'
@@ -87,11 +88,11 @@ paths:
         All checks share one round trip to the leader. A check that would keep the others waiting gets `{"resend":true}` instead
         of a response: nothing was charged, so send it in a request of its own. That happens to a check that
 
-        * arrives just as policies or overrides change or a calendar period ends, or needs quota that other nodes have
-          [leased](../policies.md#consistency);
+        * arrives just as policies or overrides change or a calendar period ends;
+        * needs quota that other nodes took in advance, with [`consistency: Leased`](../policies.md#consistency);
         * uses more than about 400 counters, or comes after checks that together use about 13,000 counters;
         * arrives while the node cannot decide it yet, or the leader's disk is full;
-        * fails closed while the leader does not answer, and another check of the request fails open.
+        * would fail closed because the leader does not answer, while another check of the request fails open.
 
         If the combined request as a whole gets a 4xx status, none of its checks was charged. A combined request with the header
         `Idempotency-Key` gets 400, so give each check its own `id` instead.
@@ -177,8 +178,9 @@ paths:
       summary: Charges hits and costs that were already spent.
       security: *decide
       description: |
-        [No limit denies a report](../accounts.md#reports). Reports have their own idempotency keys, so a report can reuse the `id`
-        of the check before it. [Reserve costs](../../guides/reservations.md#check-first-and-report-later) has an example.
+        [No limit denies a report](../accounts.md#reports). A report can reuse the `id` of the check before it, and is not
+        mistaken for a retry of that check. [Reserve costs](../../guides/reservations.md#check-first-and-report-later) has an
+        example.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
@@ -224,8 +226,9 @@ paths:
         {"reset":[{"policy":"quorate/default","name":"default"}],"skipped":[]}
         ```
 
-        Call it after a [successful login](../../recipes/failed-logins.md), or to [unblock a client](../../recipes/unblock.md). It
-        resets only the policy that it names, so a login cannot clear a shared counter by accident.
+        Use this route to clear a user's [failed logins](../../recipes/failed-logins.md) after a successful one, or to
+        [unblock a client](../../recipes/unblock.md). Only the policy that you name is reset, because other matching policies may
+        have counters that many users share.
 
         | port | role | resets | in the audit log |
         |---|---|---|---|

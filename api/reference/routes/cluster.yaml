@@ -3,8 +3,8 @@ tag:
   x-title: Cluster and backups
   x-summary: Members, settings, backups and Raft
   description: |
-    These routes show and change the members and settings of a cluster, and back it up. Ids are hex strings of 16 digits, because
-    many JSON parsers cannot represent 64-bit numbers.
+    These routes show and change a cluster's nodes (its *members*) and settings, and back it up. The ids of nodes and clusters are
+    hex strings of 16 digits, because many JSON parsers cannot represent 64-bit numbers.
 
 paths:
   /v1/cluster:
@@ -42,8 +42,8 @@ paths:
         {"clusterId":"5627c1480203acc6"}
         ```
 
-        If the call fails, retry it on **the same node** with the same members, because that node may already have promised.
-        Repeating a successful call returns the same response.
+        If the call fails, retry it on **the same node** with the same members. That node may already have promised to join this
+        cluster, and a node never gives a second promise. Repeating a successful call returns the same response.
       requestBody:
         required: true
         content:
@@ -102,8 +102,10 @@ paths:
       security: *member
       description: |
         Send it to any node, with an empty body. The removal request is stored in the replicated state, so it survives leader
-        changes and restarts. The leader removes the member as soon as the member has drained and the removal is safe. Repeating
-        the call is not an error. See [Remove a member](../../guides/nodes.md#remove-a-member).
+        changes and restarts. Repeating the call is not an error.
+
+        The member first finishes serving its clients. The leader then removes it as soon as that is safe: a majority of the
+        remaining voting members must be reachable and up to date. See [Remove a member](../../guides/nodes.md#remove-a-member).
 
         ```console
         $ curl -X PUT 127.0.0.1:20101/v1/cluster/members/0f604a832a0fe61e/decommission
@@ -219,8 +221,8 @@ paths:
       servers: *admin
       security: *member
       description: |
-        The node must never have belonged to a cluster, and becomes the first member of the new one. The body is the backup, or a
-        chunk of it, of at most 16 MiB. `ratelimiter restore` does the chunking for you. The call is idempotent.
+        The node must never have belonged to a cluster, and becomes the first member of the new one. Send the backup as the body.
+        A body can have at most 16 MiB, so send a larger backup in chunks, as `ratelimiter restore` does. The call is idempotent.
       parameters:
       - name: members
         in: query

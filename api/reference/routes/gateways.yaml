@@ -12,7 +12,7 @@ tag:
 
     A gateway's clients cannot inject query parameters such as `domain`; only the gateway's configuration sets them. If the path
     has a suffix (`/v1/authorize/…`), the node ignores the query string, because the gateway copied it from the client's request.
-    Nothing after `uri=` is parsed as a parameter.
+    If the gateway passes the client's path and query in the parameter `uri`, nothing after `uri=` is parsed as a parameter.
 
 paths:
   /v1/authorize:
@@ -48,7 +48,7 @@ paths:
 
         The node builds one descriptor from the request's headers and path, as configured by
         [`AUTHORIZE_DESCRIPTORS`](../settings.md#authorize_descriptors). The default is `client_id=header:X-Client-Id`. On
-        Kubernetes the setting is `spec.authorize.descriptors`. Each entry has a key and a source:
+        Kubernetes the setting is `spec.authorize.descriptors`. In `KEY=SOURCE`, the source is one of these:
 
         | source | value |
         |---|---|
@@ -57,12 +57,14 @@ paths:
         | `uri` | the path without its query, as the gateway sent it: in the path suffix, the parameter `uri`, or the header `X-Forwarded-Uri`. It can be longer than 256 bytes |
 
         With `AUTHORIZE_DESCRIPTORS=client_id=header:X-Client-Id,path=uri`, a policy can match a prefix of `path` and count by
-        `client_id`. Do not count by values that the client can choose. Let the component that authenticates the client set
-        `X-Client-Id`. A client can also spell one path in many ways (`/a`, `//a`, `/%61`), so match paths with a `template`.
+        `client_id`. But a client can evade a prefix by spelling the path differently (`//a` or `/%61` for `/a`), so match paths
+        with a [`template`](../policies.md#path-templates), which treats these spellings alike.
 
-        Each proxy appends the address of its peer to `X-Forwarded-For`, and the client can write anything before that. So choose
-        an entry by its position from the right, as in `header:X-Forwarded-For:-1`, and list the key in the policy's
-        [`addresses`](../policies.md#ip-addresses). The guides for
+        Do not count by values that the client can choose. Let the component that authenticates the client set `X-Client-Id`.
+
+        To count by IP address, choose an entry of `X-Forwarded-For` from the right, as in `ip=header:X-Forwarded-For:-1`. Each
+        proxy appends the address of its peer, so the client can forge only the entries on the left. Also list the key `ip` in the
+        policy's [`addresses`](../policies.md#ip-addresses), which counts it by subnet. The guides for
         [Envoy](../../guides/envoy.md#count-by-address-behind-a-load-balancer) and
         [nginx and Traefik](../../guides/nginx-and-traefik.md#count-by-address-behind-a-load-balancer) say which position to use.
 
@@ -137,8 +139,8 @@ paths:
         | was deleted within the last day | 200; nothing is counted |
         | does not exist | `deny_status` and `X-RateLimit-Decision: refused` |
 
-        If a node does not know the binding, the binding may have just been created. So before it refuses the request, the node
-        asks the leader whether it has missed a change. If that takes more than 2 seconds, the response has
+        A new QuotaBinding may not have reached every node yet. So before a node refuses a request for an unknown binding, it
+        checks with the leader that it has missed no change. If that takes more than 2 seconds, the response has
         `X-RateLimit-Decision: unavailable`.
       parameters:
       - $ref: '#/components/parameters/GatewayDenyStatus'

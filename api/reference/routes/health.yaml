@@ -44,9 +44,9 @@ paths:
         {"reason":"this node has not joined a cluster yet: it sees 1 of the 3 nodes that bootstrap the cluster","status":"not ready","code":"not_joined"}
         ```
 
-        Once ready, a node stays ready until it drains, leaves the cluster or loses its data directory. Losing the leader does
-        **not** make it unready: the node still responds. All nodes lose the leader together, so a load balancer would otherwise
-        remove them all. Use the [metrics](../metrics.md) to detect a missing leader.
+        Once ready, a node stays ready until it begins to shut down, leaves the cluster or loses its data directory. A node
+        without a leader **stays ready**, and still responds. Otherwise a load balancer would remove all nodes at once, because
+        they all lose the leader together. Use the [metrics](../metrics.md) to detect a missing leader.
       responses:
         '200':
           description: The node has caught up with its cluster, and is neither draining nor leaving.

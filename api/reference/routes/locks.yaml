@@ -3,8 +3,9 @@ tag:
   x-title: Locks
   x-summary: Locks with fencing tokens
   description: |
-    A lock has one holder until it is released or its TTL expires. [Use locks](../../guides/locks.md) explains what a lock
-    guarantees, and why your storage should check its fencing token.
+    A lock has one holder until it is released or its TTL expires. Each new holder gets a higher number, the *fencing token*. Your
+    storage should check it, to reject late writes of an earlier holder. [Use locks](../../guides/locks.md) explains what a lock
+    guarantees.
 
     In responses to the holder, **`expiresInSeconds` is measured from when the client sent the request**. Start your timer then,
     and use a clock that keeps running while the machine is suspended.
@@ -26,9 +27,11 @@ paths:
         {"acquired":false,"owner":"worker-1","expiresInSeconds":27.482,"waiting":0,"delayedSeconds":0.0}
         ```
 
-        Waiting clients get the lock in FIFO order. A client that retries with the same owner and id within 5 s keeps its
-        position, even on another node. A lock that is granted after a wait may have only 3 s or less left, as
-        `expiresInSeconds` shows, so renew it before you start work.
+        Clients that send `wait` get the lock in the order of arrival. A client that retries with the same `owner` and `id` within
+        5 s keeps its position, even on another node.
+
+        If you had to wait for the lock, renew it before you start work. Whatever your `ttl`, the lock may have only 3 s or less
+        left, as `expiresInSeconds` shows.
 
         With `permits` above 1, several clients can hold the lock at a time. Send the same `permits` in every retry.
 
@@ -208,14 +211,14 @@ paths:
         {"renewed":2,"lost":1,"lostNames":["import"],"expiresInSeconds":29.7}
         ```
 
-        The node delays a renewal by up to 500 ms, to batch many owners into one log write. There is no delay if any of the
-        owner's locks or [reservations](reservations.md) has less than 5 s or less than `ttl / 2` left. To renew many owners from
-        one process, send the requests concurrently.
+        The node delays a renewal by up to 500 ms, to write the renewals of many owners to disk together. There is no delay if any
+        of the owner's locks or [reservations](reservations.md) has less than 5 s or less than `ttl / 2` left. To renew many
+        owners from one process, send the requests concurrently.
 
-        After you restore a backup, renew each [restored lock or slot](../../guides/after-restore.md#holders-of-locks-and-slots)
-        once individually, with its token or id. Until you do, this call does not extend that lock or slot, although the response
-        counts it in `renewed`. The response's `expiresInSeconds` is then at most the time that the restored lock or slot has
-        left.
+        After you [restore a backup](../../guides/after-restore.md#holders-of-locks-and-slots), this call does not extend a
+        restored lock until you have renewed that lock once with its `token`. Meanwhile the response still counts the lock in
+        `renewed`, but `expiresInSeconds` is at most the time that the lock has left. The same holds for a restored reservation on
+        a concurrency limit, which you renew once with its id.
       requestBody:
         required: true
         content:

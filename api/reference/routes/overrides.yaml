@@ -3,12 +3,15 @@ tag:
   x-title: Overrides
   x-summary: The limits of single clients
   description: |
-    These routes read and write QuotaOverrides, which give single clients other limits than their policy has. Inline overrides
-    are listed with their [policy](policies.md) instead. Reads return the state that **this node** has applied, and never wait for
-    a leader. Overrides have their own `revision`, separate from the policy revision.
+    These routes read and write QuotaOverrides, which give single clients other limits than their policy has. Overrides that you
+    write inside a policy are listed with that [policy](policies.md) instead.
 
-    An override that is written with these routes has the [owner](../policies.md#owners) `direct`. `policies:apply` and policy files
-    never replace or delete it, so a billing system can write overrides for a policy that is managed in Git.
+    Reads return the state that **this node** has applied, and never wait for a leader. Overrides have their own `revision`,
+    separate from the policy revision.
+
+    An override's [owner](../policies.md#owners) is the method that created it, which for these routes is `direct` by default.
+    `policies:apply` and policy files never replace or delete a `direct` override, so a billing system can write overrides for a
+    policy that is managed in Git.
 
 paths:
   /v1/overrides:
@@ -105,9 +108,11 @@ paths:
         {"revision":1}
         ```
 
-        The response is sent once every node applies the change: after about 100 ms, or one second if the policy uses
-        [leases](../policies.md#consistency). The client's usage is preserved. An override is stored even if its policy or limit
-        does not exist, so check the [warnings](../http.md#warnings) in the response to catch a misspelled name.
+        The response is sent once every node applies the change: after about 100 ms, or one second if the policy has
+        [`consistency: Leased`](../policies.md#consistency). The client's usage is preserved.
+
+        An override is stored even if its policy or limit does not exist, so check the [warnings](../http.md#warnings) in the
+        response to catch a misspelled name.
       requestBody:
         required: true
         content:
@@ -157,8 +162,8 @@ paths:
         the array as the list `put`.
 
         A batch of up to 100 entries and 1 MiB is atomic. A larger batch is validated as a whole, and then written in small
-        chunks between decisions. So it **may be partially applied** after a 503, or after a 409 caused by a concurrent write.
-        Send it again.
+        chunks, so that checks are not held up. Such a batch **may be partially applied** after a 503, or after a 409 caused by a
+        concurrent write. In both cases, send the whole batch again.
 
         If an error concerns one entry, `faults` names it, with a path such as `put[3]`.
       requestBody:

@@ -97,8 +97,9 @@ paths:
       description: |
         Its counters are deleted too, unless it has [`keepUseFor`](../policies.md#deleted-policies) or `accounts`.
 
-        **`quorate/default` limits all clients that no other policy matches.** If you delete it, they are no longer limited. To
-        change the limit, `PUT` a policy of this name instead. `quorate/bucket` does the same for the [bucket API](../bucket.md).
+        **If you delete the built-in policy `quorate/default`, clients that match no other policy are no longer limited.** To
+        change their limit, `PUT` a policy of this name instead. If you use the [bucket API](../bucket.md), the same holds for its
+        built-in policy, `quorate/bucket`.
       responses:
         '200':
           description: The policy was deleted, or did not exist.
@@ -116,8 +117,9 @@ paths:
       servers: *admin
       security: *policy
       description: |
-        The body lists all policies that one [owner](../policies.md#owners) should have. The cluster deletes that owner's other
-        policies, unless the body has `"prune":false`. So this call deletes all policies of the default owner, `api`:
+        A policy's [owner](../policies.md#owners) is the method that created it, such as this API or the operator. The body lists
+        all policies that one owner should have. The cluster deletes that owner's other policies, unless the body has
+        `"prune":false`. So this call deletes all policies of the default owner, `api`:
 
         ```console
         $ curl 127.0.0.1:20101/v1/policies:apply -d '{"policies":[]}'
@@ -126,16 +128,19 @@ paths:
 
         `ratelimiter apply -f PATH` makes this call with the policies of a file or directory.
 
-        A set of any size up to the [maximum](../policies.md#size-limits) takes effect at one revision. The whole call fails, and
-        nothing changes, if any object is invalid, any policy belongs to another owner, or any override or binding would be
-        rejected. A large set is sent to the leader in chunks, which may add one second per MiB.
+        All policies in the body take effect together, at one revision, even in a set of the
+        [maximum size](../policies.md#size-limits). The whole call fails, and nothing changes, if any object is invalid, any
+        policy belongs to another owner, or any override or binding would be rejected. A large set is sent to the leader in
+        chunks, which may add one second per MiB.
 
         ### Overrides and bindings in a set
 
-        The set may also contain QuotaOverrides, in `policies` or in a separate list `overrides`. They take effect together with
-        the policies, and replace the owner's overrides; with `"prune":false` they are added. A set without overrides leaves the
-        owner's overrides unchanged, unless it has `"overrides":[]`. Likewise, a set with only overrides leaves the policies
-        unchanged, unless it has `"policies":[]`.
+        The body of `policies:apply` (the *set*) may also contain QuotaOverrides, in `policies` or in a separate list `overrides`.
+        They take effect together with the policies. The same owner's other overrides are deleted, unless the set has
+        `"prune":false`.
+
+        A set without overrides leaves the owner's overrides unchanged, unless it has `"overrides":[]`. Likewise, a set with only
+        overrides leaves the policies unchanged, unless it has `"policies":[]`.
 
         A set may contain QuotaBindings too, in `policies` or in a separate list `bindings`. They replace the owner's bindings by
         the same rules as for overrides. In one call, you can remove a route from one binding and add it to another.

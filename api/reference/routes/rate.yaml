@@ -29,8 +29,8 @@ paths:
         {"result":true}
         ```
 
-        A denial has status 200 by default. For a gateway that only checks the status code, set `deny_status`. After ten
-        requests, to any of the nodes:
+        A denial has status 200 by default. For a gateway that only checks the status code, set `deny_status`. Here the client has
+        used up its limit of ten requests, which all nodes share:
 
         ```console
         $ curl -i -X POST '127.0.0.1:20001/rate/increment?client_id=alice&deny_status=429'
@@ -98,8 +98,9 @@ paths:
         {"remaining_quota":8,"result":true}
         ```
 
-        `remaining_quota` says how many more calls of `/rate/increment` would be admitted. Those calls charge no units such as
-        tokens, so a limit with a `unit` affects the result only when it is used up.
+        `remaining_quota` says how many more calls of `/rate/increment` would be admitted. If a limit counts a `unit` such as
+        tokens instead of hits, those calls take nothing from it. Such a limit affects the result only once it is used up, because
+        it then denies every call.
 
         The parameter `consistency` chooses between two kinds of read:
 
@@ -141,9 +142,12 @@ paths:
         {"result":true}
         ```
 
-        This route is meant for tests and support. The hits of open [reservations](reservations.md) stay charged.
-        [Accounts](../accounts.md#adjustments) and policies with `countBy: []` are not reset, and `skipped` lists their limits. To
-        reset one policy, or a client with other keys, use [`/v1/reset`](checks.md#post-v1reset).
+        This route is meant for tests and support. To reset only one policy, or a client with keys other than `client_id`, use
+        [`/v1/reset`](checks.md#post-v1reset).
+
+        The route does not reset [billing accounts](../accounts.md#adjustments), or counters that all clients share
+        (`countBy: []`). The response lists those limits in `skipped`. Hits that are still [reserved](reservations.md) for running
+        work also stay charged.
 
         The response is sent 100 ms after the reset, when all nodes have stopped denying the client.
       parameters:

@@ -3,8 +3,9 @@ tag:
   x-title: Reservations
   x-summary: Reservations, for costs that are known later
   description: |
-    A reservation charges estimated hits and costs, and you settle it when the actual numbers are known. It also holds the slots
-    of a [concurrency limit](../policies.md#concurrency). [Reserve costs](../../guides/reservations.md) has an example with an LLM.
+    A reservation charges estimated hits and costs. You later *settle* it, which replaces the estimate with the actual numbers.
+    Under a [limit on concurrent requests](../policies.md#concurrency), a reservation also holds *slots*, by default one, until it
+    ends. [Reserve costs](../../guides/reservations.md) has an example with an LLM.
 
     The [routes for owners](locks.md#post-v1ownersownerrenew) renew or release all reservations of an owner at once.
 
@@ -29,7 +30,7 @@ paths:
 
         With `wait`, a reservation queues for quota instead of being denied. Requests without `wait` do not queue.
 
-        * Concurrency slots are granted in the order of arrival.
+        * A limit on concurrent requests admits waiting requests in the order of arrival.
         * For other limits, each node has its own queue. The node admits the oldest request as soon as there is enough quota for
           it.
         * A request is denied if its `wait` ends while it is still behind other requests.
@@ -125,10 +126,10 @@ paths:
         * Unused hits are refunded if they still count: the window has not ended, or the token bucket has not refilled them yet.
           [Policy changes](../policies.md#how-changes-affect-counters) can prevent a refund in rare cases.
         * Additional hits are charged now, even beyond the limit. `overdrawn` says how many of these hits exceeded the limit, as
-          the limit was when the reservation was made. The debt of a [token bucket](../policies.md#tokenbucket) is capped at its
-          burst.
-        * In an [account](../accounts.md#periods), refunds and additional hits change the period in which the reservation was
-          made, even if it has ended. `overdrawn` then counts what is beyond that period's `limit + granted`.
+          the limit was when the reservation was made. A [token bucket](../policies.md#tokenbucket) is charged at most `burst`
+          hits beyond empty.
+        * If the policy has [billing accounts](../accounts.md#periods), a reservation made in March is settled in March's period,
+          even in April. `overdrawn` then counts what is beyond that period's `limit + granted`.
         * If you have deleted or renamed a limit since the reservation, or changed its algorithm, the settlement does not charge
           that limit. The changed limit counts from zero.
 
@@ -202,8 +203,8 @@ paths:
       summary: Releases a reservation without settling it.
       security: *hold
       description: |
-        The reserved hits stay charged, even with `onExpiry: Refund`. To refund all of them, settle the reservation with 0 hits
-        and 0 for each cost instead.
+        The reserved hits stay charged, even if the policy refunds expired reservations (`onExpiry: Refund`). To get everything
+        back, settle the reservation with 0 hits and 0 for each cost instead.
       responses:
         '200':
           description: The reservation was released, had already ended, or does not exist.

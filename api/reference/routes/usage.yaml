@@ -3,8 +3,11 @@ tag:
   x-title: Explanations and usage
   x-summary: Why a request is denied, and who uses the most
   description: |
-    These routes show why a request would be denied, and which clients use the most. They charge nothing, and mask
-    [bucket ids](../bucket.md#names-and-ids). For billing, use [accounts](accounts.md).
+    These routes show why a request would be denied, and which clients use the most. They charge nothing. For billing, use
+    [accounts](accounts.md).
+
+    If your clients get their ids from `POST /bucket`, these routes show only the first 8 digits of each
+    [id](../bucket.md#names-and-ids).
 
 paths:
   /v1/explain:
@@ -17,21 +20,22 @@ paths:
       security: &read [{token: [read]}, {}]
       description: |
         This dry run needs a leader. All parameters except `domain`, `hits` and costs (`cost.tokens=4000`) become the entries of
-        one descriptor. A bucket id may be given in its masked form.
+        one descriptor. For an id from `POST /bucket`, you can give the short form that responses show, such as `efc8cd40...`.
 
         ```console
         $ curl '127.0.0.1:20001/v1/explain?client_id=trial-7'
         {"admitted":true,"summary":"Admitted: the limit day of shop/search then has 99 of 100 left.","policies":[{"policy":"shop/search","client":{"client_id":"trial-7"},"enforcement":"Enforce","overriddenFor":"client_id begins with \"trial-\"","limits":[{"name":"day","algorithm":"FixedWindow","limit":100,"remaining":99,"exceeded":false,"resetSeconds":86400,"retrySeconds":null}]}],"others":[{"policy":"quorate/default","reason":"it applies only to requests without another policy"}],"othersOmitted":0,"revision":2,"domain":"default","otherDomains":[]}
         ```
 
-        With [leases](../policies.md#consistency), nodes may hold unused quota, so a real request can be admitted although this
-        route reports that none remains.
+        If a policy has [`consistency: Leased`](../policies.md#consistency), nodes take quota in advance, and may not have used it
+        yet. So a real request can be admitted although this route reports that none remains.
 
         ### Explain the request of a binding
 
         To explain a gateway's request, name its [binding](../bindings.md) with `binding`, or its HTTPRoute with `route`. Give the
         values of the binding's keys as further parameters, as in `?route=shop/api&org=acme`. If a key has the same name as a
-        parameter, such as `hits`, write `key.hits=…`. Each cost defaults to its `reserve` in the binding.
+        parameter, such as `hits`, write `key.hits=…`. If you omit a cost, the node uses the binding's estimate for it, the field
+        `reserve`.
 
         Your policies may themselves use a key named `binding` or `route`. The node then treats that parameter as an ordinary
         descriptor entry in two cases: you also give `domain`, or the value leads to no existing binding.
@@ -92,9 +96,9 @@ paths:
       servers: *both
       security: *read
       description: |
-        The list has the 100 policies with the most hits, and the top 10 clients of each. It counts requests: it ignores costs,
-        and a reservation counts with its reserved hits, not its settled hits. Retries with the same `id` count once. The node
-        adds up what the members report, and never waits for a leader.
+        The list has the 100 policies with the most hits, and the top 10 clients of each. Costs such as tokens are ignored. If you
+        reserve hits and correct the number later, the list keeps the reserved number. Retries with the same `id` count once. The
+        node adds up the counts of all nodes that answer, and never waits for a leader.
 
         ```console
         $ curl 127.0.0.1:20001/v1/usage
@@ -110,9 +114,12 @@ paths:
         [requires tokens](../../guides/security.md#tokens) or serves the [web UI](../../guides/web-ui.md). A name of more than 64
         bytes is shortened to its start, its end and a hash: `START...END#1a2b3c4d`.
 
-        The hits per policy are exact. The hits per client can be off by up to the policy's field `error`. To track clients, a
-        node allocates at most 128 MiB: enough for 2,800 policies that count by one key, or 2,000 that count by two. With more
-        active policies, it tracks clients only for the busiest. Hits that are not attributed to a client are included in `error`.
+        The hits per policy are exact. The hits per client are estimates, and `policies[].error` in the response says by how much
+        they can be off.
+
+        To track clients, a node allocates at most 128 MiB: enough for 2,800 policies that count by one key, or 2,000 that count
+        by two. With more active policies, it tracks clients only for the busiest. Hits that are not attributed to a client are
+        included in `error`.
       parameters:
       - $ref: '#/components/parameters/UsageFormat'
       - $ref: '#/components/parameters/UsageBom'
@@ -160,8 +167,9 @@ paths:
         {"policies":{"shop/search":12},"nearLimit":{"shop/search":40},"isComplete":true}
         ```
 
-        To log denied requests, set [`LOG`](../settings.md#log) to `info,denials=debug` (with `dev`: `--log`). A node then logs at
-        most one denial per policy every 10 seconds, with the client and the number of denials since the previous line.
+        To log denied requests, set [`LOG`](../settings.md#log) to `info,denials=debug` (for `ratelimiter dev`, use the flag
+        `--log`). A node then logs at most one denial per policy every 10 seconds, with the client and the number of denials since
+        the previous line.
       responses:
         '200':
           description: The counts.
