@@ -24,8 +24,8 @@ pub(in crate::cli) const HELP: &str = "Examples:
   ratelimiter adjust llm/teams team=search --name monthly --refund 1200 --id job-17 --time 2027-03-31T23:59:00Z
   ratelimiter adjust llm/teams team=search --delete
 
-If an adjustment fails without an answer, repeat it with the same --id: it counts once. With tokens, this command \
-needs the role adjust.";
+If an adjustment fails without an answer, repeat it with the same --id: it counts once. If the cluster requires \
+access tokens, yours needs the role adjust.";
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct AdjustArgs {

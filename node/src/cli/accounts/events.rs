@@ -21,8 +21,8 @@ pub(in crate::cli) const HELP: &str = "Examples:
   ratelimiter events llm
   ratelimiter events llm --follow -o json --cursor-file llm.cursor
 
-Events go to the standard output, and the cursor for --after to the standard error. With tokens, this command needs the \
-role read.";
+Events go to the standard output, and the cursor for --after to the standard error. If the cluster requires access \
+tokens, yours needs the role read.";
 
 /// How long a node waits for an event. A node that hangs is noticed only after that.
 const WAIT: Duration = Duration::from_secs(10);

@@ -38,7 +38,7 @@ pub(super) const HELP: &str = "Examples:
   ratelimiter accounts llm/teams --complete -o csv --ended-after 2027-03-01T00:00:00Z --ended-by 2027-04-01T00:00:00Z
 
 If a list of ended periods is not complete, the standard error says why. An export that breaks off has the exit code 1 and is not valid: JSON stays unclosed, and CSV ends with an unclosed cell \
-that begins with INCOMPLETE. With tokens, this command needs the role read.";
+that begins with INCOMPLETE. If the cluster requires access tokens, yours needs the role read.";
 
 /// Rows of the table without `--top`.
 const ROWS: u16 = 20;

@@ -29,7 +29,7 @@ pub(super) const SUPERVISE: &str = "supervise-for-parent";
 pub(super) const EXEC: &str = "exec-with-parent";
 /// The end of `--help`.
 pub(super) const HELP: &str = "The lock is held until the command and all processes that it started have ended. Signals \
-    are passed on. If the lock cannot be renewed, they get SIGTERM when a third of --ttl is left, and SIGKILL before it \
+    are passed on. If the lock cannot be renewed, these processes get SIGTERM when a third of --ttl is left, and SIGKILL before it \
     ends.\n\nThe exit code is that of the command, 75 if the lock was not acquired, 126 if the command cannot be run, \
     and 127 if it was not found.";
 
