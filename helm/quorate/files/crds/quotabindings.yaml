@@ -45,7 +45,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Applies the QuotaPolicies of a domain to HTTPRoutes, and says where a request's keys and costs come from.
+        description: Applies the QuotaPolicies of a domain to HTTPRoutes, and says how to identify and charge their clients.
         properties:
           spec:
             description: Which requests of a gateway are counted in a domain, and where their keys and costs come from.

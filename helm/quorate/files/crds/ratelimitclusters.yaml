@@ -157,7 +157,7 @@ spec:
                     - message: the prefix quorate.dev/, and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator; use another key
                       rule: self.all(key, !key.startsWith('quorate.dev/')) && !('app.kubernetes.io/name' in self || 'app.kubernetes.io/instance' in self || 'app.kubernetes.io/component' in self || 'app.kubernetes.io/managed-by' in self)
                   resources:
-                    description: 'The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 and 512Mi.'
+                    description: 'The resources of the pods of backups and restores. Absent: requests of 10m and 64Mi, limits of 1 CPU and 512Mi.'
                     nullable: true
                     properties:
                       limits:
@@ -2152,7 +2152,7 @@ spec:
                     type: string
                 type: object
               streamDrainTimeout:
-                description: 'How long a pod waits after `drainDelay` for running responses, so that it can charge their real costs: 0s to 1h. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait.'
+                description: 'For bindings that read costs from responses: how long a stopping pod waits after `drainDelay` for responses to end, so that it can charge them. Give 0s to 1h. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
@@ -2161,7 +2161,7 @@ spec:
                 - message: is out of bounds; give 0s to 1h
                   rule: 'self.matches(''^[0-9]+w$'') ? int(self.replace(''w'', '''')) >= 0 && int(self.replace(''w'', '''')) <= 0 : self.matches(''^[0-9]+d$'') ? int(self.replace(''d'', '''')) >= 0 && int(self.replace(''d'', '''')) <= 0 : self.matches(''[dw]'') ? false : duration(self) >= duration(''0s'') && duration(self) <= duration(''1h'')'
               tenants:
-                description: In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` admits a namespace only for the domain of its own name.
+                description: 'In which domains other namespaces may set quotas. If there are any tenants, `allowedNamespaces` gives each namespace only the domain of the same name: the namespace `shop` gets the domain `shop`.'
                 items:
                   description: The domains in which some namespaces may set quotas.
                   properties:
@@ -2445,7 +2445,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               featureLevel:
-                description: 'The feature level: the highest that all members support.'
+                description: 'A number for the set of features that the cluster offers: the highest level that all members support.'
                 format: int64
                 nullable: true
                 type: integer
@@ -2455,7 +2455,7 @@ spec:
                 nullable: true
                 type: string
               members:
-                description: The members of the committed configuration.
+                description: The nodes that belong to the cluster, according to the committed Raft configuration.
                 items:
                   description: One member.
                   properties:
