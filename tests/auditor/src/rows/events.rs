@@ -35,6 +35,17 @@ fn customer_cut_off_by_a_chargeback_gets_an_event() {
 }
 
 #[test]
+fn settlement_that_uses_up_a_renamed_limit_cuts_nobody_off() {
+    let mut shop = Shop::new(&policy_of(&calendar_limit("monthly", "Month", 100)));
+    let id = shop.reserve(NO_PLAN, 100);
+    shop.api.put_policy("plans", &policy_of(&calendar_limit("requests", "Month", 100)));
+    shop.settle(&id, 100);
+    let cut_offs: Vec<_> = shop.api.new_events().iter().map(|event| event.row.json["cutOff"].clone()).collect();
+    assert_eq!(cut_offs, [false, false]);
+    assert!(shop.admits(NO_PLAN, 1));
+}
+
+#[test]
 fn plans_that_take_turns_cause_at_most_two_events() {
     let mut shop = Shop::new(&plans());
     shop.consume(FREE, 800);

@@ -236,7 +236,9 @@ impl Year {
             self.note(&format!("  event: {} of {} at {} %{denied}", event.row.name, event.row.org, event.threshold));
             let row = &event.row;
             let page = self.ledger.find_announced(row);
-            let is_open = page.is_some() && page == self.ledger.find_open(&row.org, &row.name) && !row.retired;
+            // A limit that has left the price list denies nobody. Events have no field `retired`.
+            let is_live = self.ledger.price_list.has(&row.name);
+            let is_open = is_live && page.is_some() && page == self.ledger.find_open(&row.org, &row.name);
             let is_used_up = is_open && row.reserved == 0 && row.left() <= 0 && !row.terms().soft;
             self.findings.require(Sentence::EventIsTrue, !is_used_up || row.json["cutOff"] != false, || {
                 format!("the customer is cut off, but the event is {}", row.json)
