@@ -135,10 +135,10 @@ pub struct RateLimitClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "5m")).message("is out of bounds; give 0s to 5m"))]
     pub drain_delay: Option<Duration>,
-    /// For bindings that read costs from responses: how long a stopping pod waits after `drainDelay` for responses to
-    /// end, so that it can charge them. Give 0s to 1h. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With
-    /// one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait. The
-    /// pods' grace period is `drainDelay + streamDrainTimeout + 20s`.
+    /// How long a stopping pod waits after `drainDelay` for responses to end. This matters for bindings that read costs
+    /// from responses, or whose requests have a concurrency limit. Give 0s to 1h. Absent: 2m, or 12s if
+    /// `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may
+    /// have no pod to call during the wait. The pods' grace period is `drainDelay + streamDrainTimeout + 20s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new(Duration::rule("self", "0s", "1h")).message("is out of bounds; give 0s to 1h"))]
     pub stream_drain_timeout: Option<Duration>,

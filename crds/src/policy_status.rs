@@ -21,8 +21,8 @@ pub struct QuotaPolicyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub revision: Option<i64>,
-    /// Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down;
-    /// the cluster's status shows that.
+    /// Live members that enforce the policy, and all live members: `3/3`. When a member goes down, the value stays
+    /// until you edit the policy. The cluster's status shows the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub enforced_on: Option<String>,

@@ -160,7 +160,7 @@ pub struct ServeArgs {
     ///
     /// This matters only if Envoy passes your traffic through the nodes, with its external processing filter. A node
     /// that stops or leaves the cluster accepts such requests until `DRAIN_DELAY` ends. It then waits up to this long
-    /// for their responses to finish. In the pods that the operator creates, this timeout is 2m by default, not 12s.
+    /// for their responses to finish. The operator sets 2m by default, but a cluster with one replica then waits 12s.
     ///
     /// Give the process `DRAIN_DELAY` + `STREAM_DRAIN_TIMEOUT` + 20 s to stop before it is killed. See
     /// docs/reference/grpc.md#when-a-node-stops.
@@ -435,8 +435,8 @@ pub struct ServeArgs {
 
     /// Whether the node logs a line of JSON for each LLM call that it charges [default: false]
     ///
-    /// This applies if you count LLM tokens at a gateway. The line has the keys that identify the client, and the
-    /// call's tokens and cost. Do not bill from this log, because lines can be lost. See
+    /// This applies if a QuotaBinding reads LLM tokens or other costs from responses. The line has the keys that
+    /// identify the client, and the call's tokens and cost. Do not bill from this log, because lines can be lost. See
     /// docs/reference/model-usage.md#the-call-log.
     ///
     /// Example: LOG_CALLS=true

@@ -29,9 +29,9 @@ pub(super) const SUPERVISE: &str = "supervise-for-parent";
 pub(super) const EXEC: &str = "exec-with-parent";
 /// The end of `--help`.
 pub(super) const HELP: &str = "The lock is held until the command and all processes that it started have ended. Signals \
-    are passed on. If the lock cannot be renewed, these processes get SIGTERM when a third of --ttl is left, and SIGKILL before it \
-    ends.\n\nThe exit code is that of the command, 75 if the lock was not acquired, 126 if the command cannot be run, \
-    and 127 if it was not found.";
+    are passed on. If the lock cannot be renewed, these processes get SIGTERM when a third of --ttl is left, and \
+    SIGKILL before the lock expires.\n\nThe exit code is that of the command, 75 if the lock was not acquired, 126 if \
+    the command cannot be run, and 127 if it was not found.";
 
 /// What `ps` calls the supervisor. With a name of its own it survives `killall -9 ratelimiter`, and can end the job.
 const SUPERVISOR_NAME: &str = "quorate-lock";
