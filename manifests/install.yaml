@@ -1849,7 +1849,7 @@ spec:
                 nullable: true
                 type: string
               enforcedOn:
-                description: 'Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down; the cluster''s status shows that.'
+                description: 'Live members that enforce the policy, and all live members: `3/3`. When a member goes down, the value stays until you edit the policy. The cluster''s status shows the failure.'
                 maxLength: 16
                 nullable: true
                 type: string
@@ -4080,7 +4080,7 @@ spec:
                     type: string
                 type: object
               streamDrainTimeout:
-                description: 'For bindings that read costs from responses: how long a stopping pod waits after `drainDelay` for responses to end, so that it can charge them. Give 0s to 1h. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`.'
+                description: 'How long a stopping pod waits after `drainDelay` for responses to end. This matters for bindings that read costs from responses, or whose requests have a concurrency limit. Give 0s to 1h. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$

@@ -831,7 +831,7 @@ spec:
                 nullable: true
                 type: string
               enforcedOn:
-                description: 'Live members that enforce the policy, and all live members: `3/3`. It does not change while a member is down; the cluster''s status shows that.'
+                description: 'Live members that enforce the policy, and all live members: `3/3`. When a member goes down, the value stays until you edit the policy. The cluster''s status shows the failure.'
                 maxLength: 16
                 nullable: true
                 type: string

@@ -2152,7 +2152,7 @@ spec:
                     type: string
                 type: object
               streamDrainTimeout:
-                description: 'For bindings that read costs from responses: how long a stopping pod waits after `drainDelay` for responses to end, so that it can charge them. Give 0s to 1h. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`.'
+                description: 'How long a stopping pod waits after `drainDelay` for responses to end. This matters for bindings that read costs from responses, or whose requests have a concurrency limit. Give 0s to 1h. Absent: 2m, or 12s if `podTemplate.generation` is below 3. With one replica, the exact value 2m is shortened to 12s, because Envoy may have no pod to call during the wait. The pods'' grace period is `drainDelay + streamDrainTimeout + 20s`.'
                 maxLength: 40
                 nullable: true
                 pattern: ^([0-9]+(w|d|h|m|s|ms))+$
