@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_limits::{
-    AccountOptions, Algorithm, Consistency, Enforcement, Limit, OnUnavailable, Policy, Request, Total,
+    AccountOptions, Algorithm, Consistency, Enforcement, Limit, OnExpiry, OnUnavailable, Policy, Request, Total,
 };
 
 use super::answer::Answer;
@@ -72,6 +72,28 @@ pub fn restrict_steps(lines: &mut Vec<Line>) {
         }
         _ => true,
     });
+    // While its limit is removed, only an account gets the refund of an expiry.
+    if has_returning_limit(lines) {
+        for line in lines {
+            if let Step::Apply(policy) = &mut line.step {
+                policy.options.on_expiry = OnExpiry::Keep;
+            }
+        }
+    }
+}
+
+fn has_returning_limit(lines: &[Line]) -> bool {
+    let mut present = BTreeMap::new();
+    let mut seen = Vec::new();
+    lines.iter().any(|line| {
+        let Step::Apply(policy) = &line.step else { return false };
+        let limits = policy.limits.iter().filter(|it| it.calendar.is_some());
+        let limits: Vec<_> = limits.map(|it| (&policy.name, &it.name, &it.unit, &it.calendar)).collect();
+        let before = present.insert(&policy.name, limits.clone()).unwrap_or_default();
+        let returns = limits.iter().any(|it| seen.contains(it) && !before.contains(it));
+        seen.extend(limits);
+        returns
+    })
 }
 
 fn only_charges(request: &mut Request) -> bool {

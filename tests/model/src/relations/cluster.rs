@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use quorate_limits::{
     AccountCommand, AccountOutcome, AccountPeriod, AccountPosition, Acquire, Attempt, Attempted, Batch, Charge,
-    ClusterTime, Command, Consistency, Costs, Date, Descriptor, Lease, LockCommand, LockName, LockOutcome, LockQuery,
-    Matched, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part, PartOutcome, PeriodSpan, Policy,
-    PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand, ReservationId,
-    ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
+    ClusterTime, Command, Consistency, Costs, Date, Descriptor, Event, Lease, LockCommand, LockName, LockOutcome,
+    LockQuery, Matched, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part, PartOutcome,
+    PeriodSpan, Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand,
+    ReservationId, ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
 };
 
 use super::accounts::hidden;
@@ -162,33 +162,43 @@ impl Cluster {
         let periods = spans.into_iter().flat_map(|span| page.periods(span)).map(|(_, it)| period(&it));
         let adjustments = page.adjustments.iter().map(|it| format!("{} {} {:?}", it.id, it.name, it.change));
         let mut lines: Vec<_> = periods.chain(adjustments).collect();
-        let mut cursor = None;
-        loop {
-            let page = self.machine.events(&policy.namespace, cursor).unwrap();
-            for (event, behind) in page.events() {
-                let is_own = event.policy == policy.name && event.period.client.iter().all(|key| client.contains(key));
-                // A wrong date shows in whether it was final then.
-                let then = AccountPeriod { is_final: false, ..event.period };
-                let denied = if event.is_denied { ", denied" } else { "" };
-                let cut_off = if event.is_cut_off == Some(true) { ", cut off" } else { "" };
-                lines.extend(is_own.then(|| format!("{} %{denied}{cut_off} at {}", event.threshold, period(&then))));
-                cursor = Some(behind);
-            }
-            if page.is_last {
-                break;
-            }
+        for event in self.events() {
+            let is_own = event.policy == policy.name && event.period.client.iter().all(|key| client.contains(key));
+            // A wrong date shows in whether it was final then.
+            let then = AccountPeriod { is_final: false, ..event.period };
+            let denied = if event.is_denied { ", denied" } else { "" };
+            let cut_off = if event.is_cut_off == Some(true) { ", cut off" } else { "" };
+            lines.extend(is_own.then(|| format!("{} %{denied}{cut_off} at {}", event.threshold, period(&then))));
         }
         lines.sort();
         lines
     }
 
-    /// Whether the client of a request has an account in a policy.
-    pub fn has_account(&self, policy: &PolicyName, request: &Request) -> bool {
+    /// The events of all policies, which share one namespace.
+    pub fn events(&self) -> Vec<Event> {
+        let namespace = named("p").namespace;
+        let mut events = Vec::new();
+        let mut cursor = None;
+        loop {
+            let page = self.machine.events(&namespace, cursor).unwrap();
+            for (event, behind) in page.events() {
+                events.push(event);
+                cursor = Some(behind);
+            }
+            if page.is_last {
+                return events;
+            }
+        }
+    }
+
+    /// How many accounts the client of a request has in a policy.
+    pub fn accounts(&self, policy: &PolicyName, request: &Request) -> usize {
         let page = self.machine.account(policy, &client_of(&request.descriptors[0]));
         // A running counter from before the accounts is listed too, but remembers no keys. A retired account
         // has paid for no other.
-        let is_account = |row: AccountPeriod| !row.is_retired && row.terms.is_none_or(|terms| terms.keys.is_some());
-        page.is_some_and(|page| page.periods(PeriodSpan::Open).any(|(_, row)| is_account(row)))
+        let is_account =
+            |row: &AccountPeriod| !row.is_retired && row.terms.as_ref().is_none_or(|terms| terms.keys.is_some());
+        page.map_or(0, |page| page.periods(PeriodSpan::Open).filter(|(_, row)| is_account(row)).count())
     }
 
     /// Whether a client has not got its grant anew since `earlier`.
@@ -221,6 +231,14 @@ impl Cluster {
         let mut reservations = self.proofs.iter().filter(|(_, proof)| matches!(proof, Proof::Reservation(_)));
         self.policies().iter().any(refunds)
             && reservations.any(|(name, _)| self.left_ns(*name).is_some_and(|left_ns| left_ns <= span_ns))
+    }
+
+    /// What is reserved in all periods of all accounts.
+    pub fn reserved(&self) -> u64 {
+        let spans = [PeriodSpan::Ended { after: Date(0), by: Date(u64::MAX) }, PeriodSpan::Open];
+        let pages =
+            ["p", "q"].into_iter().filter_map(|name| self.machine.accounts(&named(name), AccountPosition::default()));
+        pages.flat_map(|page| spans.map(|span| page.periods(span).map(|(_, it)| it.reserved).sum::<u64>())).sum()
     }
 
     /// Whether the open period of an account ends within this time.

@@ -24,6 +24,10 @@ pub fn difference(history: &[Line], level: u32, perform: impl Fn(&mut Cluster, &
         if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.refunds_on_expiry_within(*span_ns)) {
             return None;
         }
+        // So is a reservation that becomes used. Its events keep the wrong date, which also decides how long its period stays.
+        if matches!(step, Step::Wait(_)) && second.is_date_wrong() && ends_a_reservation(&second, step) {
+            return None;
+        }
         // A period that has moved back with the date is final once it has ended there.
         if matches!(step, Step::Wait(span_ns) if second.is_date_wrong() && second.ends_a_period_within(*span_ns)) {
             return None;
@@ -55,7 +59,7 @@ pub fn difference(history: &[Line], level: u32, perform: impl Fn(&mut Cluster, &
                 return None;
             }
             let mut expected = first.perform(step);
-            // Nor need a denial give its running counter an account.
+            // Nor need a denial open an account for its running counter, or for a new limit.
             if is_crowded && answer.verdict.starts_with("denied") && lacks_an_account(&first, &second) {
                 return None;
             }
@@ -66,6 +70,10 @@ pub fn difference(history: &[Line], level: u32, perform: impl Fn(&mut Cluster, &
             if expected != answer {
                 return differs("the answer differs", &expected, &answer);
             }
+        }
+        // A deleted policy denies nobody, so its events say so, and a later denial gets an event of its own.
+        if second.lacks_policies() && cut_offs(&second) < cut_offs(&first) {
+            return None;
         }
         // A read is a request too.
         for read in reads.iter().filter(|_| !second.is_date_wrong() && !second.lacks_policies()) {
@@ -94,10 +102,21 @@ fn is_missed(first: &Cluster, second: &Cluster, step: &Step) -> bool {
     first.changes_a_plan_within(span_ns) || may_close
 }
 
+fn ends_a_reservation(cluster: &Cluster, step: &Step) -> bool {
+    let mut after = cluster.copy();
+    after.perform(step);
+    after.reserved() < cluster.reserved()
+}
+
+/// How many events say that their client is cut off.
+fn cut_offs(cluster: &Cluster) -> usize {
+    cluster.events().iter().filter(|event| event.is_cut_off == Some(true)).count()
+}
+
 /// Whether the first client has an account only in the first run.
 fn lacks_an_account(first: &Cluster, second: &Cluster) -> bool {
     let request = request_of(CLIENTS[0], PLANS[0], 0);
-    ["p", "q"].map(named).iter().any(|name| first.has_account(name, &request) && !second.has_account(name, &request))
+    ["p", "q"].map(named).iter().any(|name| first.accounts(name, &request) > second.accounts(name, &request))
 }
 
 /// Compares the accounts and events of the first client.
@@ -105,8 +124,15 @@ pub fn other_statement(first: &Cluster, second: &Cluster) -> Option<String> {
     let client = &crate::client_of(&request_of(CLIENTS[0], PLANS[0], 0).descriptors[0]);
     ["p", "q"].into_iter().find_map(|policy| {
         let [expected, found] = [first, second].map(|cluster| cluster.statement(&named(policy), client));
-        let only = |one: &[String], other: &[String]| -> Vec<_> {
-            one.iter().filter(|line| !other.contains(line)).cloned().collect()
+        // Two events can read the same, so a line of the other run cancels only one of them.
+        let only = |one: &[String], other: &[String]| {
+            let mut rest = one.to_vec();
+            for line in other {
+                if let Some(at) = rest.iter().position(|it| it == line) {
+                    rest.remove(at);
+                }
+            }
+            rest
         };
         (expected != found).then(|| {
             let (first, second) = (only(&expected, &found).join("; "), only(&found, &expected).join("; "));
@@ -129,7 +155,7 @@ fn is_counted(cluster: &Cluster, step: &Step, policy: &str) -> bool {
     limits.retain(|quota| quota.policy == policy);
     // A client pays for its account when it gets it.
     if limits.iter().any(|quota| matches!(quota.state.total, Total::OfAccount { .. })) {
-        return cluster.has_account(&named(policy), request);
+        return cluster.accounts(&named(policy), request) > 0;
     }
     limits.iter().any(Quota::is_in_use)
 }

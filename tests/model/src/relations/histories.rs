@@ -1,5 +1,7 @@
 //! The random histories of each relation.
 
+use std::collections::BTreeMap;
+
 use quorate_limits::feature_level::INVOICES;
 use quorate_limits::{
     Algorithm, Descriptor, Enforcement, KeyMatch, Limit, OnUnavailable, Override, Policy, PolicyOptions, QuotaOverride,
@@ -114,6 +116,16 @@ fn isolation(author: &mut Author, level: u32) {
                 &mut line.step
             {
                 *ttl_ns = (*ttl_ns).min(60 * SECOND);
+            }
+        }
+        // It also reserves 0 hits, so only for such a client does a settlement without hits repeat one with 0.
+        let mut first_hits = BTreeMap::new();
+        for line in &mut author.lines {
+            if let Step::Settle { name, hits, .. } = &mut line.step {
+                let first = *first_hits.entry(*name).or_insert(*hits);
+                if first.is_some() != hits.is_some() {
+                    *hits = first;
+                }
             }
         }
     }

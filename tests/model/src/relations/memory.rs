@@ -1,10 +1,10 @@
 //! No counter is left soon after the last reset that the cluster has announced to a client.
 
-use quorate_limits::{AccountOptions, Algorithm, Period};
+use quorate_limits::{AccountOptions, Algorithm, Date, Period};
 
 use super::Difference;
 use super::answer::Answer;
-use super::cluster::{Cluster, request_of, without_hits};
+use super::cluster::{Cluster, FIRST_DATE, request_of, without_hits};
 use super::step::{Line, Step};
 use super::story::Span;
 use crate::SECOND;
@@ -23,12 +23,16 @@ pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
         let answers = reads.iter().map(|read| cluster.read(read)).chain([answer]);
         let answers = answers.chain(under_replaced_terms(&history[..=line], level));
         let is_unchecked = matches!(step, Step::Settle { .. }) || matches!(step, Step::Check(it) if it.spends());
+        // A refund under another calendar moves the end of a window even if nothing is used.
+        let is_refund = matches!(step, Step::Check(it) if it.hits < 0);
         for quota in answers.flat_map(|answer| answer.limits) {
-            if quota.is_in_use() || quota.state.exceeded {
+            if quota.is_in_use() || quota.state.exceeded || (is_refund && quota.algorithm == Algorithm::CalendarWindow)
+            {
                 last_reset = cluster.now().saturating_add(quota.state.reset_ns).max(last_reset);
             }
-            // A limit of 0 announces no reset, but it counts reports and settlements.
-            if is_unchecked && quota.capacity == 0 {
+            // A limit of 0 announces no reset, but it counts reports and settlements. Such a bucket may have a burst.
+            let is_zero = quota.capacity == 0 || (quota.state.remaining == 0 && quota.state.reset_ns == 0);
+            if is_unchecked && is_zero {
                 last_reset = (cluster.now() + LONGEST_WINDOW).max(last_reset);
             }
         }
@@ -74,7 +78,7 @@ fn accounts_ns(history: &[Line]) -> Option<u64> {
 }
 
 /// A settlement is charged under the terms of its reservation, which no answer shows once an override has replaced them. So
-/// this is what a check of the reserving client would answer if no override had been written in between.
+/// this is what a check of the reserving client would answer if no override had been written or expired in between.
 fn under_replaced_terms(history: &[Line], level: u32) -> Option<Answer> {
     let Step::Settle { name: settled, .. } = history.last()?.step else { return None };
     let (reserved_at, request) = history.iter().enumerate().find_map(|(at, line)| match &line.step {
@@ -83,10 +87,16 @@ fn under_replaced_terms(history: &[Line], level: u32) -> Option<Answer> {
     })?;
     let (before, since) = history.split_at(reserved_at);
     let is_write = |line: &Line| matches!(line.step, Step::Write(_));
-    since.iter().find(|line| is_write(line))?;
+    history.iter().find(|line| is_write(line))?;
+    let waits = before.iter().map(|line| if let Step::Wait(span_ns) = line.step { span_ns } else { 0 });
+    let reserved_on = Date(Date::parse(FIRST_DATE).unwrap().0 + waits.sum::<u64>());
     let mut cluster = Cluster::new(level);
     for line in before.iter().chain(since.iter().filter(|line| !is_write(line))) {
-        cluster.perform(&line.step);
+        let mut step = line.step.clone();
+        if let Step::Write(object) = &mut step {
+            object.expires_at = object.expires_at.filter(|date| *date <= reserved_on);
+        }
+        cluster.perform(&step);
     }
     Some(cluster.read(&without_hits(request)))
 }

@@ -1,11 +1,12 @@
 //! Follows what clients believe that they hold, in real time, while their cluster is lost and restored.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_limits::{Algorithm, DATE_ERROR_NS, Request};
+use quorate_limits::{Algorithm, DATE_ERROR_NS, Request, Total};
 
 use super::Difference;
+use super::answer::Quota;
 use super::cluster::{Cluster, request_of};
 use super::comparison::other_statement;
 use super::step::{Line, Name, Step};
@@ -34,15 +35,31 @@ struct Clients {
     /// Real time, which goes on while a backup ages.
     now: u64,
     grants: BTreeMap<Name, Grant>,
+    /// The reservations that hold a slot and also charge an account.
+    billed_slots: BTreeSet<Name>,
     backup: Option<(Cluster, u64)>,
 }
 
 pub fn difference(history: &[Line], level: u32) -> Option<Difference> {
-    let mut clients = Clients { cluster: Cluster::new(level), now: 0, grants: BTreeMap::new(), backup: None };
+    let mut clients = Clients {
+        cluster: Cluster::new(level),
+        now: 0,
+        grants: BTreeMap::new(),
+        billed_slots: BTreeSet::new(),
+        backup: None,
+    };
     history.iter().enumerate().find_map(|(line, Line { step, .. })| {
         let text = clients.perform(step).or_else(|| clients.excess()).or_else(|| clients.revived())?;
         Some(Difference { line, text })
     })
+}
+
+fn is_slot(quota: &Quota) -> bool {
+    quota.algorithm == Algorithm::Concurrency
+}
+
+fn is_account(quota: &Quota) -> bool {
+    matches!(quota.state.total, Total::OfAccount { .. })
 }
 
 impl Clients {
@@ -53,8 +70,14 @@ impl Clients {
             // Who has released a grant does not renew it.
             Step::Renew { name, .. } if self.grants.get(name).is_some_and(|grant| grant.is_released) => {}
             _ => {
-                let granted_ns = self.cluster.perform(step).granted_ns;
-                self.follow(step, granted_ns.filter(|left_ns| *left_ns > 0));
+                let answer = self.cluster.perform(step);
+                if let Step::Reserve { name, .. } = step
+                    && answer.limits.iter().any(is_slot)
+                    && answer.limits.iter().any(is_account)
+                {
+                    self.billed_slots.insert(*name);
+                }
+                self.follow(step, answer.granted_ns.filter(|left_ns| *left_ns > 0));
             }
         }
         None
@@ -111,14 +134,17 @@ impl Clients {
         if resumed.machine.feature_level() != self.cluster.machine.feature_level() {
             return None;
         }
-        if let Some(text) = other_statement(&resumed, &self.cluster) {
+        // A restore ends a reservation whose slot may have passed to another holder. Its accounts then follow `onExpiry` at once.
+        let is_ended = |name: &Name| backup.left_ns(*name).is_some() && self.cluster.left_ns(*name).is_none();
+        let keeps_accounts = !self.billed_slots.iter().any(is_ended);
+        if keeps_accounts && let Some(text) = other_statement(&resumed, &self.cluster) {
             return Some(text);
         }
         CLIENTS.iter().flat_map(|client| PLANS.map(|plan| request_of(client, plan, 0))).find_map(|read| {
             let [expected, answer] = [&resumed, &self.cluster].map(|cluster| {
                 let mut answer = cluster.read(&read);
                 // Slots pause after a restore, and the leases of the old nodes are gone. Both only change the verdict.
-                answer.limits.retain(|quota| quota.algorithm != Algorithm::Concurrency);
+                answer.limits.retain(|quota| !is_slot(quota) && (keeps_accounts || !is_account(quota)));
                 answer.verdict = "use".to_owned();
                 answer
             });
