@@ -17,6 +17,7 @@ use self::opening::{ClientAccounts, Target, open_accounts};
 use super::draft::AccountWrite;
 use super::editing::commit_all;
 use super::siblings::{show, source_of};
+use super::trail::link_needed_until;
 use super::{has_room_for_adjustment, kept_adjustment, load, update_terms};
 use crate::base::level::Level;
 use crate::log::accounts::{
@@ -158,8 +159,9 @@ fn prepare(
     if !draft.can_return_credit() {
         return Err(AccountOutcome::Refused(AdjustRefusal::CreditNotReturnable));
     }
+    let until = link_needed_until(state, adjust.charge.policy, draft.account());
     draft.link_adjustment(record_id);
-    let encoded_record = record.store(book, draft.account().newest_id(), state.now);
+    let encoded_record = record.store(book, draft.account().newest_id(), state.now, until);
     let write = draft.finish();
     let growth = write.weight().saturating_sub(stored_weight) + encoded_record.weight();
     let before = record.shown.trace.map(|trace| trace.before);

@@ -7,7 +7,7 @@ use super::announcing::announce;
 use super::credit::draw;
 use super::debt::divide_debt_with;
 use super::draft::{Draft, PeriodAddress};
-use super::siblings::sibling;
+use super::siblings::{reserved_by, sibling};
 use super::unused::remove_unused;
 use super::{load, update_terms};
 use crate::base::time::ClusterTime;
@@ -110,6 +110,23 @@ fn payer(
     charges.iter().all(|other| other.counter != balance.id).then_some(balance)
 }
 
+/// What reservations need of the [`payer`] of a charge. Its own allowance counts even if that no longer overflows.
+fn reserved_at_settlement(
+    state: &ReplicatedState,
+    charge: &ReservedCharge,
+    allowance: &Draft<'_>,
+    balance: &Account,
+) -> u64 {
+    let own = allowance.account().reserved_credit(state.account_clock());
+    if !state.level.keeps_credit_reserved() {
+        return allowance.book().payer().map_or(0, |_| own);
+    }
+    let others = reserved_by(state, charge.policy, balance, |book| {
+        book.number != allowance.book().number && book.reserves_in(state.level) == Some(balance.book_number())
+    });
+    own.saturating_add(others)
+}
+
 /// `None` unless the charge was made on an account.
 fn address_of(charge: &ReservedCharge) -> Option<PeriodAddress> {
     Some(PeriodAddress { policy: charge.policy, account: charge.counter, period: charge.period()? })
@@ -195,7 +212,7 @@ pub(crate) fn settle(
     if let Difference::More(_) = difference
         && let Some(balance) = payer(state, charges, charge, &draft)
     {
-        let reserved_credit = draft.book().payer().map_or(0, |_| draft.account().reserved_credit(clock));
+        let reserved_credit = reserved_at_settlement(state, charge, &draft, &balance);
         free_credit = balance.newest().left().saturating_sub_unsigned(reserved_credit).max(0).unsigned_abs();
     }
     let result = draft.edit_as_step(address.period, |period| period.settle(charge.stint(), difference))?;

@@ -51,8 +51,12 @@ fn billed(limits: Vec<Limit>) -> Policy {
 
 /// At noon on 30 March 2027.
 fn world(policy: Policy) -> World {
+    world_of_level(LATEST, policy)
+}
+
+fn world_of_level(level: u32, policy: Policy) -> World {
     let mut world = World::new(vec![]);
-    world.raise(LATEST);
+    world.raise(level);
     world.set_date("2027-03-30T12:00:00Z");
     world.put(policy);
     world

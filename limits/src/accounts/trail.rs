@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::load;
 use super::lookup::{AccountPosition, keys_of, visit};
 use crate::base::date::Date;
+use crate::base::time::ClusterTime;
 use crate::log::accounts::Adjustment;
 use crate::log::command::CounterId;
 use crate::policy::{Policy, PolicyId, PolicyName};
@@ -110,6 +111,16 @@ pub(super) fn adjustments_of<'a>(
         next = stored.previous;
         (stored.account == id && next.map_or(0, |(_, before)| before) + 1 == count).then_some(stored)
     })
+}
+
+/// Until when the account's next adjustment must stay, so that [`adjustments_of`] still reaches the earlier ones. They may have
+/// been made under a higher `keepPeriods`.
+pub(super) fn link_needed_until(state: &ReplicatedState, policy: PolicyId, account: &Account) -> ClusterTime {
+    // The id of an expired adjustment may belong to another account by now.
+    let is_needed =
+        state.level.expires_adjustments_in_order() && adjustments_of(state, policy, account).next().is_some();
+    let latest = account.adjustments().filter(|_| is_needed).and_then(|(entry, _)| state.counters.get(entry, policy));
+    latest.map_or(state.now, |value| StoredAdjustment::kept_until(value.words))
 }
 
 /// Whether an adjustment may add this weight to its policy's counters. `existing` is the adjusted account, if the adjustment

@@ -537,6 +537,24 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
+    /// An adjustment of a balance stays at least as long as the one before it. Before, a lower `keepPeriods` let it go first,
+    /// which hid the earlier ones from its client's page.
+    pub const fn expires_adjustments_in_order(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
+    /// Credit stays reserved when its allowance is retired, and a settlement counts it even without the overflow. Before, it looked
+    /// free although the balance still had to pay, so the settlement reported too little as overdrawn.
+    pub const fn keeps_credit_reserved(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
+    /// A grace covers a period that has already ended only if the policy has never had `accounts`. Before, it also did once all
+    /// earlier accounts had gone, so a complete statement could gain a row.
+    pub const fn backdates_only_the_first_grace(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
     /// Snapshots have version 6.
     pub const fn has_snapshot_version_6(self) -> bool {
         self.0 >= EVERYDAY

@@ -22,7 +22,7 @@ impl StateMachine {
             table.record_edits(&before, self.state.now);
         }
         if self.state.level.has_accounts() {
-            table.record_books(&before, &time);
+            table.record_books(&before, &self.state.statements.accounts_removed, &time);
         }
         if self.state.level.keeps_use_of_deleted_policies() {
             table.keep_deleted(&before, &time);

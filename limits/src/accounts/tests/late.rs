@@ -83,6 +83,24 @@ fn period_keeps_the_grace_that_it_had_at_its_end() {
 }
 
 #[test]
+fn only_the_first_accounts_of_a_policy_give_their_grace_to_an_ended_period() {
+    let rate = || vec![limit("rate", Algorithm::TokenBucket, 10, SECOND)];
+    for (level, first, mut without_books, is_late) in [
+        (LATEST, plain(rate()), plain(rate()), false),
+        (LATEST, billed(vec![monthly()]), plain(rate()), true),
+        (LATEST, billed(vec![credit()]), billed(rate()), true),
+        (feature_level::INVOICES, billed(vec![monthly()]), plain(rate()), false),
+    ] {
+        let mut world = world_of_level(level, first);
+        without_books.options.keep_use_ns = Some(0);
+        world.advance_to("2027-04-01T00:01:00Z").put(without_books);
+        world.put(with_grace(HOUR));
+        assert_eq!(world.pending(MARCH).is_empty(), is_late);
+        assert_eq!(world.report_at(IN_MARCH, report("a", 1)), is_late);
+    }
+}
+
+#[test]
 fn final_period_stays_so_when_the_date_goes_back() {
     for date in ["2027-04-01T00:30:00Z", "2027-03-20T00:00:00Z"] {
         let mut world = world(with_grace(HOUR));

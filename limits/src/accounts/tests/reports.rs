@@ -229,6 +229,23 @@ fn adjustment_of_a_balance_is_kept_for_keep_periods_months() {
 }
 
 #[test]
+fn adjustment_of_a_balance_hides_no_earlier_one_after_keep_periods_is_lowered() {
+    let mut longer = billed(vec![credit()]);
+    longer.options.accounts.as_mut().unwrap().keep_periods = 3;
+    for (level, on_page_and_in_list) in [(LATEST, (2, 2)), (feature_level::INVOICES, (0, 1))] {
+        let mut world = world_of_level(level, longer.clone());
+        world.grant("old", ("a", "credit"), 1);
+        world.put(billed(vec![credit()]));
+        world.grant("new", ("a", "credit"), 1);
+        for (days, kept) in [(92, on_page_and_in_list), (2, (0, 0))] {
+            world.advance(days * DAY);
+            let page = world.machine.account(&policy_name("p"), &named("a")).unwrap();
+            assert_eq!((page.adjustments.len(), world.trail().len()), kept);
+        }
+    }
+}
+
+#[test]
 fn adjustment_of_a_deleted_client_has_no_name_even_if_that_returns() {
     let mut world = world(billed(vec![monthly()]));
     world.grant("pay-1", ("a", "month"), 5000);

@@ -4,11 +4,7 @@ use super::*;
 
 /// Like [`world`], with the rules of 0.4.
 pub(super) fn world_of_level_4(policy: Policy) -> World {
-    let mut world = World::new(vec![]);
-    world.raise(feature_level::ACCOUNTS);
-    world.set_date("2027-03-30T12:00:00Z");
-    world.put(policy);
-    world
+    world_of_level(feature_level::ACCOUNTS, policy)
 }
 
 pub(super) fn renamed(limit: Limit) -> Limit {
@@ -19,7 +15,7 @@ pub(super) fn yearly() -> Limit {
     of_tokens(calendar("year", 1000, Period::Year))
 }
 
-fn delete_policy(world: &mut World) {
+pub(super) fn delete_policy(world: &mut World) {
     world.change(PolicyChange::Delete(Owner::Api, vec![policy_name("p")]));
 }
 

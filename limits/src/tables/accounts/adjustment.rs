@@ -33,8 +33,8 @@ pub(crate) struct StoredAdjustment {
 }
 
 impl StoredAdjustment {
-    /// `open` is the newest period of its account.
-    pub fn store(&self, book: &AccountBook, open: PeriodId, now: ClusterTime) -> CounterValue {
+    /// `open` is the newest period of its account. It stays at least `until` that time.
+    pub fn store(&self, book: &AccountBook, open: PeriodId, now: ClusterTime, until: ClusterTime) -> CounterValue {
         let mut bytes = codec::encode(self);
         let traced = self.shown.trace.as_ref().zip(self.period);
         if let Some(traced) = &traced {
@@ -43,8 +43,14 @@ impl StoredAdjustment {
         let months = if traced.is_some() && book.calendar.is_none() { u64::from(book.keep_periods) } else { 0 };
         let stays_with_period = traced.is_some() && book.calendar.is_some();
         let later = self.period.map_or(0, |period| open.number.wrapping_sub(period.number));
-        let words = CounterWords([now.after(KEPT_NS.max(months * MONTH_NS)).0, stays_with_period.into(), later.into()]);
+        let end = now.after(KEPT_NS.max(months * MONTH_NS)).max(until);
+        let words = CounterWords([end.0, stays_with_period.into(), later.into()]);
         CounterValue { words, layout: CounterLayout::Adjustment(bytes.into()) }
+    }
+
+    /// The end of its shortest life.
+    pub fn kept_until(CounterWords([end, ..]): CounterWords) -> ClusterTime {
+        ClusterTime(end)
     }
 
     /// Whether its shortest life is over.

@@ -8,6 +8,7 @@ use super::closing::{EndedPeriods, Rewind};
 use super::graces::GraceHistory;
 use super::{AccountClock, EndRange};
 use crate::base::date::Date;
+use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::policy::calendar::{Bounds, Calendar};
 use crate::policy::{Algorithm, Limit, Policy};
@@ -24,6 +25,7 @@ const NUMBERS_PER_REVISION: u64 = 256;
 /// When a policy is written or deleted.
 pub(crate) struct EditTime {
     pub now: ClusterTime,
+    pub level: Level,
     today: Date,
     /// [`AccountClock::peak`]. `None` below [`INVOICES`](crate::base::level::INVOICES), where a retired book just ends.
     peak: Option<u64>,
@@ -35,7 +37,14 @@ pub(crate) struct EditTime {
 impl EditTime {
     pub fn of(clock: AccountClock<'_>) -> Self {
         let peak = clock.has_terms().then(|| clock.peak());
-        Self { now: clock.now, today: clock.today, peak, ended: EndedPeriods::at(clock), set_backs: clock.peaks.count }
+        Self {
+            now: clock.now,
+            level: clock.level,
+            today: clock.today,
+            peak,
+            ended: EndedPeriods::at(clock),
+            set_backs: clock.peaks.count,
+        }
     }
 
     /// The first full minute at or after a time, in seconds. No account has seen it, so it shortens no period that has ended.
@@ -150,6 +159,12 @@ impl AccountBook {
     pub fn payer_of_reservation(&self, revision: u64) -> Option<u64> {
         let is_before = |removal: u64| (1..removal).contains(&revision);
         self.payer.filter(|payer| payer.removed_by.is_none_or(is_before)).map(|payer| payer.book)
+    }
+
+    /// The number of the book in which its reservations reserve credit. Those of a retired book still draw when they end.
+    pub fn reserves_in(&self, level: Level) -> Option<u64> {
+        let may_reserve = self.is_current || level.keeps_credit_reserved();
+        self.payer.filter(|payer| payer.removed_by.is_none() && may_reserve).map(|payer| payer.book)
     }
 
     /// Whether its periods overflow, or once did.
@@ -288,7 +303,8 @@ impl AccountBooks {
     }
 
     /// The books after the policy was written at this revision. Those that lose their limit stay for `keep_ns`.
-    pub fn after(&self, policy: &Policy, revision: u64, keep_ns: u64, time: &EditTime) -> Self {
+    /// `had_accounts` is whether any earlier version of the policy had `accounts`, even if its books have gone.
+    pub fn after(&self, policy: &Policy, had_accounts: bool, revision: u64, keep_ns: u64, time: &EditTime) -> Self {
         let now = time.now;
         let mut others = self.kept(now).cloned().collect::<Vec<_>>();
         let mut books = Vec::new();
@@ -304,7 +320,7 @@ impl AccountBooks {
             let grace = options.grace_seconds;
             let graces = match &known {
                 // No statement of the policy can have been complete yet.
-                None if self.is_empty() => GraceHistory::always(grace),
+                None if !had_accounts => GraceHistory::always(grace),
                 known => known.as_ref().map(|it| it.graces.clone()).unwrap_or_default().with_grace(grace, &time.ended),
             };
             books.push(AccountBook {

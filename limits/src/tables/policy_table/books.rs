@@ -17,13 +17,18 @@ impl PolicyRow {
 
 impl PolicyTable {
     /// Opens and retires the books of the policies that the last change has written.
-    pub fn record_books(&mut self, before: &Self, time: &EditTime) {
+    /// `accounts_removed` has the policies that lost their field `accounts` before that change.
+    pub fn record_books(&mut self, before: &Self, accounts_removed: &BTreeMap<PolicyId, u64>, time: &EditTime) {
         for (id, row) in self.rows.iter_mut().filter(|(_, row)| row.revision > before.revision) {
             let before = before.rows.get(id);
             let policy = &row.policy;
             // The change that drops `accounts` by mistake may drop `keepUseFor` with it.
             let keep_ns = policy.options.keep_use_ns.unwrap_or_else(|| before.unwrap_or(row).keep_books_ns());
-            row.books = before.map_or(&row.books, |before| &before.books).after(policy, row.revision, keep_ns, time);
+            let books = before.map_or(&row.books, |before| &before.books);
+            let had_field =
+                before.is_some_and(|it| it.policy.options.accounts.is_some()) || accounts_removed.contains_key(id);
+            let had_accounts = !books.is_empty() || (had_field && time.level.backdates_only_the_first_grace());
+            row.books = books.after(policy, had_accounts, row.revision, keep_ns, time);
         }
     }
 

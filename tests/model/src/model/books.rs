@@ -121,9 +121,11 @@ impl Model {
     pub(super) fn change_books(&mut self, id: PolicyId, new: &Policy) {
         let present: Vec<_> = new.limits.iter().filter_map(|limit| Book::of((id, new), limit)).collect();
         let keep_ns = self.keep_ns(id, Some(new));
+        if let Some(options) = &new.options.accounts {
+            self.longest_policy_grace = self.longest_policy_grace.max(u64::from(options.grace_seconds));
+        }
         // The first accounts of a policy have their grace at once.
-        let is_first = !self.with_books.contains(&id);
-        let is_edited = self.policies.get(&id) != Some(new);
+        let is_first = new.options.accounts.is_some() && self.ever_billed.insert(id);
         self.retire_books(id, keep_ns, |book| !present.contains(book));
         for book in present {
             if let Some(options) = &new.options.accounts {
@@ -147,11 +149,6 @@ impl Model {
         }
         self.end_books();
         self.set_payers(id, new);
-        if self.books.keys().any(|book| book.policy == id) {
-            self.with_books.insert(id);
-        } else if is_edited {
-            self.with_books.remove(&id);
-        }
     }
 
     fn set_payers(&mut self, id: PolicyId, policy: &Policy) {

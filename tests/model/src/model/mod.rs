@@ -104,10 +104,12 @@ pub struct Model {
     /// The limits that have accounts, or had them until a while ago.
     books: BTreeMap<Book, Life>,
     book_numbers: u64,
-    /// The policies that had any when they were last written.
-    with_books: BTreeSet<PolicyId>,
-    /// Of all policies so far, in seconds.
+    /// The policies that have ever had the field `accounts`.
+    ever_billed: BTreeSet<PolicyId>,
+    /// Of all books so far, in seconds.
     longest_grace: u64,
+    /// Of all policies so far. Even one without a book prolongs the ids of the reports that match it.
+    longest_policy_grace: u64,
     /// The counters that are accounts, or have been.
     accounts: BTreeSet<CounterKey>,
     keys: Keys,

@@ -48,7 +48,7 @@ impl Report {
 impl Model {
     pub(super) fn age_reports(&mut self) {
         // The longest grace in a domain applies to all its ids.
-        let (longest, today) = (REMEMBERED + (self.longest_grace + 1) * SECOND + 1, self.today());
+        let (longest, today) = (REMEMBERED + (self.longest_policy_grace + 1) * SECOND + 1, self.today());
         self.reports.retain(|report| report.time.is_some() || report.is_younger(longest, self.now));
         for report in &mut self.reports {
             report.at = report.at.or((report.time <= Some(today)).then_some(self.now));

@@ -195,7 +195,7 @@ impl Accounts {
         for (_, account) in self.all.extract_if(.., |id, account| account.policy == *policy && is_named(*id, account)) {
             has_forgotten |= !account.is_gone;
             self.statements.entry(policy.clone()).or_default().note_deletion(model, &account);
-            self.deleted_ends.extend(account.periods.iter().map(|period| (account.book.clone(), period.end)));
+            self.deleted.push(account);
         }
         let books = || model.books.keys().filter(|book| model.policies[&book.policy].name == *policy);
         let is_right = match outcome {

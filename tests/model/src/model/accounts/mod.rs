@@ -98,8 +98,8 @@ pub struct Accounts {
     statements: BTreeMap<PolicyName, Statements>,
     /// The ends that periods have had, each with the shortest time for which it is kept. In seconds.
     ends: BTreeSet<(PolicyName, u64, u64)>,
-    /// Those of deleted clients, which a lower `keepPeriods` still concerns.
-    deleted_ends: BTreeSet<(Book, u64)>,
+    /// The accounts of deleted clients. A lower `keepPeriods` or a closing still concerns the ends of their periods.
+    deleted: Vec<Account>,
     was_restored: bool,
     /// The books after the last entry, each with the name of its policy, and those of them that are retired balances.
     books: BTreeMap<Book, PolicyName>,
@@ -196,12 +196,12 @@ impl Accounts {
         self.unbilled.follow(model);
         self.follow_date(model)?;
         self.note_final_periods();
-        self.pass_keys_on(model);
+        self.pass_keys_on(model, applied.is_none());
         self.follow_plans(model);
         self.follow_payers(model);
         if let Some((command, outcome)) = applied {
             self.apply(model, command, outcome)?;
-            self.pass_keys_on(model);
+            self.pass_keys_on(model, true);
         }
         let ended = self.follow_reservations(model, applied.is_some())?;
         self.follow_plans(model);
@@ -284,7 +284,8 @@ impl Accounts {
         let retired = model.books.iter().filter(|(book, life)| book.period.is_none() && life.is_retired());
         self.retired_balances = retired.map(|(book, _)| book.clone()).collect();
         self.trail.retain(|(policy, _), _| model.policies.contains_key(policy));
-        for account in self.all.values_mut().filter(|account| model.books[&account.book].until.is_none()) {
+        let accounts = self.all.values_mut().chain(&mut self.deleted);
+        for account in accounts.filter(|it| model.books.get(&it.book).is_some_and(|life| life.until.is_none())) {
             account.keep = kept_periods(model, account.book.policy);
         }
         Ok(())

@@ -233,9 +233,10 @@ impl Accounts {
     }
 
     /// An account whose limit has come back gets the keys that its client has sent meanwhile.
-    pub(super) fn pass_keys_on(&mut self, model: &Model) {
-        self.note_keys_before();
-        let present = self.all.iter().filter(|(_, it)| !it.is_gone && !model.books[&it.book].is_retired());
+    pub(super) fn pass_keys_on(&mut self, model: &Model, is_applied: bool) {
+        self.note_keys_before(is_applied);
+        let existing = self.all.iter().filter(|(id, _)| self.keys_before.contains_key(id));
+        let present = existing.filter(|(_, it)| !model.books[&it.book].is_retired());
         let newer = present.filter_map(|(id, account)| {
             let latest = self.latest_keys(model, &account.book, &account.client)?;
             let is_informed = latest.keys.as_ref().is_some_and(|keys| !keys.is_empty() || account.keys.is_some());
@@ -251,8 +252,11 @@ impl Accounts {
         }
     }
 
-    fn note_keys_before(&mut self) {
-        let listed = self.all.iter().filter(|(_, account)| !account.is_gone);
+    fn note_keys_before(&mut self, is_applied: bool) {
+        // An edit that keeps accounts for longer brings back an idle one that the sweep has not reached. Until the entry's
+        // command is applied, the listed account may instead be a new one that the command creates.
+        let is_back = |id: CounterId| is_applied && !self.listing.lacks(id);
+        let listed = self.all.iter().filter(|(id, account)| !account.is_gone || is_back(**id));
         let remembered = |it: &Account| Remembered {
             keys: it.keys.clone(),
             revision: it.keys_revision,

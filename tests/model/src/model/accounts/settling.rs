@@ -155,7 +155,11 @@ impl Accounts {
             return self.settle_earlier(model, part, self.beyond_unrefunded(part, used)).map(|_| None);
         };
         let credit = payer.map(|payer| &self.all[&payer]).map_or(0, |balance| {
-            let reserved = self.reserved_credit(model, &balance.book, &balance.client);
+            let mut reserved = self.reserved_credit(model, &balance.book, &balance.client);
+            // The balance of a removed overflow no longer shows what it will have to pay.
+            if let Some(account) = self.account(part.counter).filter(|it| model.books[&it.book].payer.is_none()) {
+                reserved += account.periods.iter().map(|it| it.amounts.reserved_beyond()).sum::<u64>();
+            }
             (balance.newest().amounts.left() - reserved.cast_signed()).max(0).unsigned_abs()
         });
         let Some(period) = self.period_mut(part.counter, serial) else { return Ok(None) };

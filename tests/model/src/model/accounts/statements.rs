@@ -143,9 +143,10 @@ impl Statements {
         }
     }
 
-    /// The rows of an unused client were never final, so no statement lacks them.
-    pub fn note_unused(&mut self, client: &[(String, String)]) {
-        self.rows.retain(|row| row.is_final || *row.client != *client);
+    /// The rows of an unused account were never final, so no statement lacks them.
+    pub(super) fn note_unused(&mut self, account: &Account) {
+        let client = account.client_keys();
+        self.rows.retain(|row| row.is_final || *row.client != *client || *row.name != *account.book.name);
     }
 
     /// The statement of one client is lost by its own deletion, and by nobody else's.
@@ -212,10 +213,19 @@ impl Accounts {
                 statements.note_cause(Lost::Dropped, period.end);
             }
         }
-        for (book, end) in self.deleted_ends.iter().filter(|(book, _)| model.books.contains_key(book)) {
-            let Some((length, options)) = book.period.zip(options(model, book.policy)) else { continue };
+        for account in &self.deleted {
+            let Some((length, life)) = account.book.period.zip(model.books.get(&account.book)) else { continue };
+            // A statement does not know whose periods have an end, so they grow too old as if their account had stayed.
+            let newest = account.newest();
+            let is_closed = life.closes_at.is_some_and(|date| date <= model.latest_date);
+            let ended = newest.earlier + usize::from(newest.has_ended || newest.end <= model.reached || is_closed);
+            let statements = self.statements.entry(account.policy.clone()).or_default();
+            for period in account.periods.iter().filter(|period| period.earlier + account.keep < ended) {
+                statements.note_cause(Lost::Dropped, period.end);
+            }
+            let Some(options) = options(model, account.book.policy) else { continue };
             let kept_for = u64::from(options.keep_periods) * placing::seconds(length).0;
-            self.ends.insert((model.policies[&book.policy].name.clone(), *end, kept_for));
+            self.ends.extend(account.periods.iter().map(|period| (account.policy.clone(), period.end, kept_for)));
         }
         for (book, date) in model.books.iter().filter_map(|(book, life)| Some((book, life.closes_at?))) {
             let policy = &model.policies[&book.policy].name;

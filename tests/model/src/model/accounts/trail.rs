@@ -1,5 +1,6 @@
 //! For how long adjustments are kept, and how they are listed.
 
+use quorate_limits::feature_level::EVERYDAY;
 use quorate_limits::{AccountPosition, Adjustment, Bounds, CounterId, Date, PolicyId, StateMachine};
 
 use super::Accounts;
@@ -57,7 +58,12 @@ impl Accounts {
     ) {
         let account = &self.all[&counter];
         let months = if account.book.period.is_none() { account.keep as u64 } else { 0 };
-        let until = model.now + DAY * (31 * months).max(35);
+        let mut until = model.now + DAY * (31 * months).max(35);
+        if model.feature_level >= EVERYDAY {
+            // The history of an account has no gaps, even after `keepPeriods` is lowered.
+            let earlier = self.trail.values().filter(|it| it.counter == counter && account.first_serial <= it.serial);
+            until = earlier.map(|it| it.until).fold(until, u64::max);
+        }
         let key = (account.book.policy, shown.id.clone());
         let open = (account.newest().serial, false);
         let entry = Entry { shown, fingerprint, counter, serial, open, until, listed_period: None, has_lapsed: false };

@@ -42,19 +42,26 @@ impl Accounts {
     pub(super) fn remove_unused(&mut self, model: &Model) {
         for (id, serial) in std::mem::take(&mut self.ended_in) {
             let exists = |id: CounterId, account: &Account| !(account.may_be_gone && self.listing.lacks(id));
-            let Some(own) = self.all.get(&id).filter(|it| exists(id, it) && it.first_serial <= serial) else {
+            let Some(own) = self.all.get(&id).filter(|it| it.is_unused() && it.first_serial <= serial) else {
                 continue;
             };
             let of_client = self.all.iter().filter(|(id, it)| exists(**id, it) && it.has_client_of(own));
+            // An account that may have become idle just now goes either alone as idle, or with all others as unused.
+            if !exists(id, own) && (own.is_gone || of_client.clone().any(|(id, _)| !self.listing.lacks(*id))) {
+                continue;
+            }
             let latest = of_client.clone().map(|(_, account)| account.keys_revision).max();
             let has_plan = of_client.clone().any(|(_, it)| Some(it.keys_revision) == latest && it.needs_keys(model));
             if has_plan || !of_client.clone().all(|(_, account)| account.is_unused()) {
                 continue;
             }
+            for account in self.all.values().filter(|it| it.has_client_of(own) && it.is_unused()) {
+                self.statements.entry(account.policy.clone()).or_default().note_unused(account);
+            }
+            // Those that may only be idle stay known, because a `Balance` can bring them back.
             for id in of_client.map(|(id, _)| *id).collect::<Vec<_>>() {
                 let account = self.all.remove(&id).unwrap();
-                self.deleted_ends.extend(account.periods.iter().map(|period| (account.book.clone(), period.end)));
-                self.statements.entry(account.policy.clone()).or_default().note_unused(&account.client_keys());
+                self.deleted.push(account);
                 self.note(Event::UnusedAccountGoes);
             }
         }
