@@ -7,7 +7,7 @@ use super::announcing::announce;
 use super::credit::draw;
 use super::debt::divide_debt_with;
 use super::draft::{Draft, PeriodAddress};
-use super::siblings::{reserved_by, sibling};
+use super::siblings::{reserved_of, sibling};
 use super::unused::remove_unused;
 use super::{load, update_terms};
 use crate::base::time::ClusterTime;
@@ -110,21 +110,23 @@ fn payer(
     charges.iter().all(|other| other.counter != balance.id).then_some(balance)
 }
 
-/// What reservations need of the [`payer`] of a charge. Its own allowance counts even if that no longer overflows.
+/// What reservations need of the [`payer`] of a charge. Its own allowance counts even if that is retired.
 fn reserved_at_settlement(
     state: &ReplicatedState,
     charge: &ReservedCharge,
     allowance: &Draft<'_>,
     balance: &Account,
 ) -> u64 {
-    let own = allowance.account().reserved_credit(state.account_clock());
-    if !state.level.keeps_credit_reserved() {
-        return allowance.book().payer().map_or(0, |_| own);
+    let own = || allowance.account().reserved_credit(state.account_clock());
+    if allowance.book().payer().is_some() {
+        return own();
     }
-    let others = reserved_by(state, charge.policy, balance, |book| {
-        book.number != allowance.book().number && book.reserves_in(state.level) == Some(balance.book_number())
-    });
-    own.saturating_add(others)
+    if !state.level.settles_retired_overflows() || !allowance.book().has_retired_overflow() {
+        return 0;
+    }
+    let book = state.table.row(charge.policy).and_then(|row| row.books.get(balance.book_number(), state.now));
+    let of_successor = book.map_or(0, |book| reserved_of(state, charge.policy, balance, book));
+    own().saturating_add(of_successor)
 }
 
 /// `None` unless the charge was made on an account.

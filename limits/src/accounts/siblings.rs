@@ -34,24 +34,10 @@ pub(super) fn source_of<'a>(
 
 /// What reservations need of a balance. 0 for any other account.
 pub(super) fn reserved_of(state: &ReplicatedState, policy: PolicyId, balance: &Account, book: &AccountBook) -> u64 {
-    reserved_by(state, policy, balance, |source| source.reserves_in(state.level) == Some(book.number))
-}
-
-/// What the client of a balance has reserved beyond its allowances in some books.
-pub(super) fn reserved_by(
-    state: &ReplicatedState,
-    policy: PolicyId,
-    balance: &Account,
-    is_source: impl Fn(&AccountBook) -> bool,
-) -> u64 {
-    let Some(row) = state.table.row(policy) else { return 0 };
-    let sources = row.books.kept(state.now).filter(|book| is_source(book));
-    let amounts = sources.filter_map(|source| {
-        let (mut account, book) = sibling(state, policy, balance, source.number)?;
-        update_terms(state, policy, &mut account, book);
-        Some(account.reserved_credit(state.account_clock()))
-    });
-    amounts.fold(0, u64::saturating_add)
+    let source = source_of(state, policy, book).and_then(|source| sibling(state, policy, balance, source.number));
+    let Some((mut account, book)) = source else { return 0 };
+    update_terms(state, policy, &mut account, book);
+    account.reserved_credit(state.account_clock())
 }
 
 /// [`Account::show`], with the credit that is reserved.

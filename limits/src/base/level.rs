@@ -543,9 +543,9 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
-    /// Credit stays reserved when its allowance is retired, and a settlement counts it even without the overflow. Before, it looked
-    /// free although the balance still had to pay, so the settlement reported too little as overdrawn.
-    pub const fn keeps_credit_reserved(self) -> bool {
+    /// A settlement counts the credit that its retired allowance has reserved. Before, that credit looked free although the
+    /// balance still had to pay, so the settlement reported too little as overdrawn.
+    pub const fn settles_retired_overflows(self) -> bool {
         self.0 >= EVERYDAY
     }
 

@@ -125,32 +125,22 @@ fn settlement_says_what_exceeds_the_credit_too() {
 }
 
 #[test]
-fn settlement_counts_its_reserved_credit_after_the_policy_the_limit_or_the_overflow_has_gone() {
+fn settlement_counts_its_reserved_credit_after_the_policy_or_the_limit_has_gone() {
     let with_new_name = Policy { limits: vec![renamed(monthly()), credit()], overrides: vec![], ..with_packs() };
-    let without_overflow = billed(vec![monthly(), credit()]);
-    for (edit, on_balance) in [(None, 100), (Some(with_new_name), 100), (Some(without_overflow), 0)] {
-        let mut world = with_credit(300);
+    for (level, edit, overdrawn) in
+        [(LATEST, None, 50), (LATEST, Some(with_new_name), 50), (feature_level::INVOICES, None, 0)]
+    {
+        let mut world = world_of_level(level, with_packs());
+        world.grant("pack", ("a", "credit"), 300);
         world.hold(1, &tokens("a", 1100));
         if let Some(policy) = edit {
             world.put(policy);
         } else {
             delete_policy(&mut world);
         }
-        assert_eq!(world.split(), [0, 1100 - on_balance, 0, 0, on_balance]);
-        assert_eq!(world.settle_tokens(1, 1350).overdrawn, 50);
+        assert_eq!(world.settle_tokens(1, 1350).overdrawn, overdrawn);
         assert_eq!(world.split(), [1000, 0, 350, 350, 0]);
     }
-}
-
-#[test]
-fn level_5_overlooks_the_reserved_credit_of_a_deleted_policy() {
-    let mut world = world_of_level(feature_level::INVOICES, with_packs());
-    world.grant("pack", ("a", "credit"), 300);
-    world.hold(1, &tokens("a", 1100));
-    delete_policy(&mut world);
-    assert_eq!(world.split(), [0, 1100, 0, 0, 0]);
-    assert_eq!(world.settle_tokens(1, 1350).overdrawn, 0);
-    assert_eq!(world.split(), [1000, 0, 350, 350, 0]);
 }
 
 #[test]

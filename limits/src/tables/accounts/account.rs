@@ -389,8 +389,7 @@ impl Account {
         let has_ended = tally.number() != self.newest().number() || self.has_ended(clock);
         let is_legacy =
             !clock.has_terms() || (has_ended && tally.soft().is_none() && clock.ended_at_level_4(tally.end()));
-        let payer = book.reserves_in(clock.level);
-        let terms = (!is_legacy).then(|| tally.terms(self.keys(), has_ended, payer.is_some(), open));
+        let terms = (!is_legacy).then(|| tally.terms(self.keys(), has_ended, book.payer().is_some(), open));
         let reserved = tally.reserved(open);
         AccountPeriod {
             client,
@@ -401,7 +400,7 @@ impl Account {
             limit: tally.covering_limit(),
             granted: tally.granted(),
             used: tally.used(open),
-            reserved: reserved - payer.map_or(0, |_| tally.reserved_credit(reserved)),
+            reserved: reserved - book.payer().map_or(0, |_| tally.reserved_credit(reserved)),
             is_final: self.is_final(tally, book, clock),
             terms,
             is_retired: book.is_retired(),

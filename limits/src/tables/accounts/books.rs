@@ -161,10 +161,9 @@ impl AccountBook {
         self.payer.filter(|payer| payer.removed_by.is_none_or(is_before)).map(|payer| payer.book)
     }
 
-    /// The number of the book in which its reservations reserve credit. Those of a retired book still draw when they end.
-    pub fn reserves_in(&self, level: Level) -> Option<u64> {
-        let may_reserve = self.is_current || level.keeps_credit_reserved();
-        self.payer.filter(|payer| payer.removed_by.is_none() && may_reserve).map(|payer| payer.book)
+    /// Whether it still overflowed when its policy or its limit went away.
+    pub fn has_retired_overflow(&self) -> bool {
+        !self.is_current && self.payer.is_some_and(|payer| payer.removed_by.is_none())
     }
 
     /// Whether its periods overflow, or once did.

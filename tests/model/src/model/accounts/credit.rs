@@ -12,8 +12,7 @@ impl Account {
     /// What a row shows of a period.
     pub(super) fn figures(&self, model: &Model, period: &Period) -> Figures {
         let own = &period.amounts;
-        // The balance still pays for the reservations of a retired limit.
-        let overflows = model.books[&self.book].payer.is_some();
+        let overflows = model.books[&self.book].target().is_some();
         let beyond = if overflows { own.reserved_beyond() } else { 0 };
         let has_drawn = period.has_overflow || (overflows && !period.has_ended);
         Figures {
@@ -37,7 +36,7 @@ impl Accounts {
     /// What the reservations of a client need of its balance in this book.
     pub(super) fn reserved_credit(&self, model: &Model, book: &Book, client: &[String]) -> u64 {
         let number = Some(model.books[book].number);
-        let sources = self.all.values().filter(|it| it.client == client && model.books[&it.book].payer == number);
+        let sources = self.all.values().filter(|it| it.client == client && model.books[&it.book].target() == number);
         sources.filter(|it| !it.is_gone).flat_map(|it| &it.periods).map(|it| it.amounts.reserved_beyond()).sum()
     }
 

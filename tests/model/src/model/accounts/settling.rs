@@ -156,8 +156,9 @@ impl Accounts {
         };
         let credit = payer.map(|payer| &self.all[&payer]).map_or(0, |balance| {
             let mut reserved = self.reserved_credit(model, &balance.book, &balance.client);
-            // The balance of a removed overflow no longer shows what it will have to pay.
-            if let Some(account) = self.account(part.counter).filter(|it| model.books[&it.book].payer.is_none()) {
+            // A balance does not show what it will have to pay for a retired allowance.
+            let is_retired = |book| model.books[book].payer.is_some() && model.books[book].target().is_none();
+            if let Some(account) = self.account(part.counter).filter(|it| is_retired(&it.book)) {
                 reserved += account.periods.iter().map(|it| it.amounts.reserved_beyond()).sum::<u64>();
             }
             (balance.newest().amounts.left() - reserved.cast_signed()).max(0).unsigned_abs()
