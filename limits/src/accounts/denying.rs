@@ -34,7 +34,7 @@ fn write_denied_accounts(state: &mut ReplicatedState, charges: &[Charge], denial
     commit_all(state, writes);
     // The credit that is reserved depends on the plan that the denial has given to the allowance.
     for (policy, id, period) in events {
-        let reserved = load(state, policy, id).map_or(0, |(account, book)| reserved_of(state, policy, &account, book));
+        let reserved = load(state, policy, id).map_or(0, |(account, _)| reserved_of(state, policy, &account));
         write_event(state, policy, period.with_reserved_credit(reserved), DENIAL);
     }
 }

@@ -103,9 +103,9 @@ impl AccountPage {
     /// The period that has the reservations may be on another page.
     fn with_reserved_credit(mut self, state: &ReplicatedState) -> Self {
         let policy = self.policy.0;
-        if self.books().any(|book| book.payer().is_some()) && self.unsettled.has_any(policy) {
+        if self.books().any(|book| book.reserves_in(state.level).is_some()) && self.unsettled.has_any(policy) {
             let balances = self.accounts.iter().filter_map(|(id, _)| load(state, policy, *id));
-            let reserved = balances.map(|(account, book)| (account.id, reserved_of(state, policy, &account, book)));
+            let reserved = balances.map(|(account, _)| (account.id, reserved_of(state, policy, &account)));
             self.reserved_credit = reserved.filter(|(_, amount)| *amount > 0).collect();
         }
         self

@@ -110,25 +110,6 @@ fn payer(
     charges.iter().all(|other| other.counter != balance.id).then_some(balance)
 }
 
-/// What reservations need of the [`payer`] of a charge. Its own allowance counts even if that is retired.
-fn reserved_at_settlement(
-    state: &ReplicatedState,
-    charge: &ReservedCharge,
-    allowance: &Draft<'_>,
-    balance: &Account,
-) -> u64 {
-    let own = || allowance.account().reserved_credit(state.account_clock());
-    if allowance.book().payer().is_some() {
-        return own();
-    }
-    if !state.level.settles_retired_overflows() || !allowance.book().has_retired_overflow() {
-        return 0;
-    }
-    let book = state.table.row(charge.policy).and_then(|row| row.books.get(balance.book_number(), state.now));
-    let of_successor = book.map_or(0, |book| reserved_of(state, charge.policy, balance, book));
-    own().saturating_add(of_successor)
-}
-
 /// `None` unless the charge was made on an account.
 fn address_of(charge: &ReservedCharge) -> Option<PeriodAddress> {
     Some(PeriodAddress { policy: charge.policy, account: charge.counter, period: charge.period()? })
@@ -169,7 +150,7 @@ pub(crate) fn use_forgotten(state: &mut ReplicatedState, reservations: &[Arc<[Re
 fn prepare_forgotten(state: &mut ReplicatedState, reservations: &[Arc<[ReservedCharge]>]) -> Draws {
     let mut open = state.reservations.charges.open.clone();
     for (charge, address) in reservations.iter().flat_map(|charges| in_periods(charges)) {
-        open.index((address.account, address.period), charge.stint(), charge.total(charge.hits), true);
+        open.index((address.account, address.period), charge.stint(), charge.revision, charge.total(charge.hits), true);
     }
     // Only a restore drops a reservation before its expiry has refunded it.
     let level = state.level;
@@ -190,7 +171,13 @@ fn prepare_forgotten(state: &mut ReplicatedState, reservations: &[Arc<[ReservedC
         if is_refunded(charge) {
             settle(state, &[], charge, Difference::Less(charge.total(charge.hits)));
         }
-        open.index((address.account, address.period), charge.stint(), charge.total(charge.hits), false);
+        open.index(
+            (address.account, address.period),
+            charge.stint(),
+            charge.revision,
+            charge.total(charge.hits),
+            false,
+        );
     }
     let mut draws = Draws::default();
     for charges in reservations {
@@ -214,7 +201,11 @@ pub(crate) fn settle(
     if let Difference::More(_) = difference
         && let Some(balance) = payer(state, charges, charge, &draft)
     {
-        let reserved_credit = reserved_at_settlement(state, charge, &draft, &balance);
+        let reserved_credit = if state.level.keeps_credit_reserved() {
+            reserved_of(state, charge.policy, &balance)
+        } else {
+            draft.book().payer().map_or(0, |_| draft.account().reserved_credit(clock))
+        };
         free_credit = balance.newest().left().saturating_sub_unsigned(reserved_credit).max(0).unsigned_abs();
     }
     let result = draft.edit_as_step(address.period, |period| period.settle(charge.stint(), difference))?;

@@ -1,13 +1,9 @@
 //! Finds the other account of an overflow, and shows a balance with the credit that is reserved of it.
 
-use std::borrow::Cow;
-
-use super::{load, update_terms};
 use crate::log::accounts::AccountPeriod;
 use crate::policy::PolicyId;
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{Account, AccountBook, Tally};
-use crate::tables::identity::CounterIdentity;
 
 /// The account that the client of this one has in the book with that number.
 pub(super) fn sibling<'a>(
@@ -16,11 +12,7 @@ pub(super) fn sibling<'a>(
     account: &Account,
     book: u64,
 ) -> Option<(Account, &'a AccountBook)> {
-    let row = state.table.row(policy)?;
-    let client = account.client_values();
-    let values: Vec<_> = client.iter().map(Cow::Borrowed).collect();
-    let identity = CounterIdentity::of_book(&state.settings.secret, &row.policy.name, row.books.get(book, state.now)?);
-    load(state, policy, identity.with(&values)).filter(|(_, found)| found.number == book)
+    state.decision_context(state.now).sibling(policy, account, book)
 }
 
 /// The book whose periods overflow to this one now.
@@ -33,11 +25,8 @@ pub(super) fn source_of<'a>(
 }
 
 /// What reservations need of a balance. 0 for any other account.
-pub(super) fn reserved_of(state: &ReplicatedState, policy: PolicyId, balance: &Account, book: &AccountBook) -> u64 {
-    let source = source_of(state, policy, book).and_then(|source| sibling(state, policy, balance, source.number));
-    let Some((mut account, book)) = source else { return 0 };
-    update_terms(state, policy, &mut account, book);
-    account.reserved_credit(state.account_clock())
+pub(super) fn reserved_of(state: &ReplicatedState, policy: PolicyId, balance: &Account) -> u64 {
+    state.decision_context(state.now).reserved_credit(policy, balance)
 }
 
 /// [`Account::show`], with the credit that is reserved.
@@ -49,5 +38,5 @@ pub(super) fn show(
     book: &AccountBook,
 ) -> AccountPeriod {
     let period = account.show(tally, account.client(book), book, state.account_clock());
-    period.with_reserved_credit(reserved_of(state, policy, account, book))
+    period.with_reserved_credit(reserved_of(state, policy, account))
 }

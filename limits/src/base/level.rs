@@ -543,9 +543,9 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
-    /// A settlement counts the credit that its retired allowance has reserved. Before, that credit looked free although the
-    /// balance still had to pay, so the settlement reported too little as overdrawn.
-    pub const fn settles_retired_overflows(self) -> bool {
+    /// Credit stays reserved when its overflow is removed or its allowance is retired. Before, it looked free although the balance
+    /// still had to pay: other requests could spend it, and a settlement reported too little as overdrawn.
+    pub const fn keeps_credit_reserved(self) -> bool {
         self.0 >= EVERYDAY
     }
 

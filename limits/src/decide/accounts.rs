@@ -137,8 +137,9 @@ impl DecisionContext<'_> {
         let before = open.account.newest();
         let is_soft = before.soft().unwrap_or(charged.limit.soft);
         let AccountDemand { amount, needed } = self.account_demand(charged, at, is_soft, own.earlier);
-        let mut state = state_of(before, charged.is_skipped(), clock);
-        if needed > before.left().max(0) {
+        let reserved_credit = self.credit_of_former_overflows(charged);
+        let mut state = state_of(before, reserved_credit, charged.is_skipped(), clock);
+        if needed > state.remaining.cast_signed() {
             // The next period has no grants, and a `Balance` has no next period.
             let fits_later = !before.is_balance() && needed.unsigned_abs() <= before.plan().limit;
             state.exceeded = true;
@@ -147,7 +148,8 @@ impl DecisionContext<'_> {
         if !own.denies(state.exceeded) && own.is_added {
             let Added { is_late, .. } = self.add(charged, &mut open, amount.unsigned_abs(), None, writes);
             if !state.exceeded {
-                state = LimitState { is_late, ..state_of(open.account.newest(), charged.is_skipped(), clock) };
+                let after = state_of(open.account.newest(), reserved_credit, charged.is_skipped(), clock);
+                state = LimitState { is_late, ..after };
             }
         }
         self.end_charge(own, open, amount, state.exceeded, may_repeat, writes);
@@ -307,7 +309,7 @@ impl DecisionContext<'_> {
             return Some(state);
         }
         let (_, tally) = self.account_after(charged, writes)?;
-        Some(state_of(&tally, charged.is_skipped(), self.account_clock()))
+        Some(state_of(&tally, self.credit_of_former_overflows(charged), charged.is_skipped(), self.account_clock()))
     }
 
     /// The account of a limit after these writes, and its newest period under the plan of this charge.
@@ -324,15 +326,16 @@ impl DecisionContext<'_> {
     }
 }
 
-fn state_of(tally: &Tally, is_skipped: bool, clock: AccountClock<'_>) -> LimitState {
+/// `reserved_credit` is what reservations in other accounts need of a balance.
+fn state_of(tally: &Tally, reserved_credit: u64, is_skipped: bool, clock: AccountClock<'_>) -> LimitState {
     let left_ns = Date::from_seconds(tally.end()).0.saturating_sub(clock.today.0);
     let total = Total::OfAccount {
-        used: saturated(tally.total()),
+        used: saturated(tally.total().saturating_add(reserved_credit.into())),
         allowance: tally.plan_allowance().max(0).unsigned_abs(),
         is_skipped,
     };
-    LimitState { remaining: tally.left().max(0).unsigned_abs(), reset_ns: left_ns, total, ..LimitState::default() }
-        .ending_at(tally.end())
+    let remaining = tally.left().max(0).unsigned_abs().saturating_sub(reserved_credit);
+    LimitState { remaining, reset_ns: left_ns, total, ..LimitState::default() }.ending_at(tally.end())
 }
 
 /// Nobody knows what a [corrupt](Account::is_corrupt) account has left, so it denies until its client is deleted.

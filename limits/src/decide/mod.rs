@@ -12,6 +12,7 @@ mod new_part;
 mod opening;
 mod outdated;
 mod recall;
+mod reserved_credit;
 mod shares;
 pub mod slots;
 mod terms;

@@ -124,23 +124,72 @@ fn settlement_says_what_exceeds_the_credit_too() {
     assert_eq!(world.split(), [1000, 0, 350, 350, 0]);
 }
 
+/// Each ends the overflow of [`with_packs`]. The number is what the next request can take without credit.
+fn edits_that_end_the_overflow() -> [(Policy, u64); 4] {
+    [
+        (Policy { limits: vec![renamed(monthly()), credit()], overrides: vec![], ..with_packs() }, 1000),
+        (billed(vec![credit()]), 0),
+        (billed(vec![monthly(), credit()]), 0),
+        (plain(vec![monthly(), credit()]), 0),
+    ]
+}
+
 #[test]
-fn settlement_counts_its_reserved_credit_after_the_policy_or_the_limit_has_gone() {
-    let with_new_name = Policy { limits: vec![renamed(monthly()), credit()], overrides: vec![], ..with_packs() };
-    for (level, edit, overdrawn) in
-        [(LATEST, None, 50), (LATEST, Some(with_new_name), 50), (feature_level::INVOICES, None, 0)]
-    {
-        let mut world = world_of_level(level, with_packs());
-        world.grant("pack", ("a", "credit"), 300);
+fn credit_stays_reserved_after_its_overflow_has_gone() {
+    for (level, reserved) in [(LATEST, 100), (feature_level::INVOICES, 0)] {
+        for (policy, allowance) in edits_that_end_the_overflow() {
+            let mut world = world_of_level(level, with_packs());
+            world.grant("pack", ("a", "credit"), 300);
+            world.advance_to("2027-03-31T23:59:58Z").hold(1, &tokens("a", 1100));
+            world.put(policy);
+            world.advance(3 * SECOND);
+            let free = allowance + 300 - reserved;
+            assert_eq!([free + 1, free].map(|cost| world.admits(&tokens("a", cost))), [false, true]);
+            assert!(world.open("a").contains(&(300 - reserved, reserved)));
+            world.settle_tokens(1, 1100);
+            assert!(world.open("a").contains(&(400 - reserved, 0)));
+        }
+    }
+}
+
+#[test]
+fn settlement_counts_its_reserved_credit_after_its_overflow_or_its_policy_has_gone() {
+    for edit in edits_that_end_the_overflow().map(Some).into_iter().chain([None]) {
+        let mut world = with_credit(300);
         world.hold(1, &tokens("a", 1100));
-        if let Some(policy) = edit {
+        if let Some((policy, _)) = edit {
             world.put(policy);
         } else {
             delete_policy(&mut world);
         }
-        assert_eq!(world.settle_tokens(1, 1350).overdrawn, overdrawn);
+        assert_eq!(world.split()[4], 100);
+        assert_eq!(world.settle_tokens(1, 1350).overdrawn, 50);
         assert_eq!(world.split(), [1000, 0, 350, 350, 0]);
     }
+}
+
+#[test]
+fn soft_limit_in_place_of_an_overflow_reserves_each_cost_once_and_leaves_no_debt() {
+    let mut world = with_credit(2000);
+    world.hold(1, &tokens("a", 900));
+    world.put(billed(vec![Limit { soft: true, ..monthly() }, credit()]));
+    assert!(!world.admits(&tokens("a", 1101)));
+    world.hold(2, &tokens("a", 1100));
+    assert_eq!(world.split(), [0, 2000, 0, 0, 2000]);
+    world.settle_tokens(2, 1100);
+    world.settle_tokens(1, 900);
+    assert_eq!(world.split(), [1100, 0, 900, 2000, 0]);
+}
+
+#[test]
+fn level_5_overlooks_the_reserved_credit_of_a_deleted_policy() {
+    let mut world = world_of_level(feature_level::INVOICES, with_packs());
+    world.grant("pack", ("a", "credit"), 300);
+    world.hold(1, &tokens("a", 1100));
+    delete_policy(&mut world);
+    assert_eq!(world.split(), [0, 1100, 0, 0, 0]);
+    assert_eq!(world.settle_tokens(1, 1350).overdrawn, 0);
+    assert_eq!(world.split(), [1000, 0, 350, 350, 0]);
 }
 
 #[test]

@@ -16,6 +16,8 @@ struct BothPeriods<'a> {
     credit: &'a Tally,
     /// What the present request has added to `allowance`, if it is a reservation. That is not among the open charges yet.
     newly_reserved: u64,
+    /// See [`DecisionContext::credit_of_former_overflows`].
+    formerly_reserved: u64,
 }
 
 impl DecisionContext<'_> {
@@ -67,8 +69,15 @@ impl DecisionContext<'_> {
         let is_soft = credit.account.newest().plan().soft;
         let AccountDemand { amount, needed } =
             self.account_demand(limits[0], overflow.allowance.into(), is_soft, of_allowance.earlier);
+        let formerly_reserved = self.credit_of_former_overflows(limits[1]);
         let states_of = |account: &Account, credit: &Account, newly_reserved| {
-            let periods = BothPeriods { account, allowance: account.newest(), credit: credit.newest(), newly_reserved };
+            let periods = BothPeriods {
+                account,
+                allowance: account.newest(),
+                credit: credit.newest(),
+                newly_reserved,
+                formerly_reserved,
+            };
             self.overflow_states(periods, overflow, limits.map(|limit| limit.is_skipped()))
         };
         let mut states = states_of(&allowance.account, &credit.account, 0);
@@ -124,20 +133,17 @@ impl DecisionContext<'_> {
     }
 
     fn overflow_states(&self, periods: BothPeriods<'_>, overflow: Overflow, are_skipped: [bool; 2]) -> [LimitState; 2] {
-        let BothPeriods { account, allowance, credit, newly_reserved } = periods;
+        let BothPeriods { account, allowance, credit, newly_reserved, formerly_reserved } = periods;
         let clock = self.account_clock();
         let reserved = saturated(account.open_charges(allowance, clock).all.amount).saturating_add(newly_reserved);
         let beyond = allowance.reserved_credit(reserved);
-        let reserved_credit = beyond.saturating_add(account.earlier_reserved_credit(clock));
-        let mut of_allowance = state_of(allowance, are_skipped[0], clock);
-        let mut of_credit = state_of(credit, are_skipped[1], clock);
+        let reserved_credit =
+            beyond.saturating_add(account.earlier_reserved_credit(clock)).saturating_add(formerly_reserved);
+        let mut of_allowance = state_of(allowance, 0, are_skipped[0], clock);
+        let mut of_credit = state_of(credit, reserved_credit, are_skipped[1], clock);
         if let Total::OfAccount { used, .. } = &mut of_allowance.total {
             *used = saturated(allowance.total() - u128::from(beyond));
         }
-        if let Total::OfAccount { used, .. } = &mut of_credit.total {
-            *used = saturated(credit.total().saturating_add(reserved_credit.into()));
-        }
-        of_credit.remaining = of_credit.remaining.saturating_sub(reserved_credit);
         let credit_offset = overflow.credit.wrapping_sub(overflow.allowance).cast_signed();
         of_allowance.overflow = Some(OverflowRole::Allowance { credit_offset });
         of_credit.overflow = Some(OverflowRole::Credit { is_soft: credit.plan().soft });
@@ -152,12 +158,18 @@ impl DecisionContext<'_> {
             let (limit, id) = self.limits_of(charged.row, charged.charge).nth(position.into())?;
             let charged = ChargedLimit { limit: &limit, id, ..charged };
             let (account, tally) = self.account_after(charged, writes)?;
-            Some((account, tally, charged.is_skipped()))
+            Some((account, tally, charged.is_skipped(), self.credit_of_former_overflows(charged)))
         };
-        let (account, allowance, skips_allowance) = after(overflow.allowance)?;
-        let (_, credit, skips_credit) = after(overflow.credit)?;
+        let (account, allowance, skips_allowance, _) = after(overflow.allowance)?;
+        let (_, credit, skips_credit, formerly_reserved) = after(overflow.credit)?;
         let newly_reserved = writes.filter(|_| self.reserve.is_some()).and_then(|it| it.added(account.id)).unwrap_or(0);
-        let periods = BothPeriods { account: &account, allowance: &allowance, credit: &credit, newly_reserved };
+        let periods = BothPeriods {
+            account: &account,
+            allowance: &allowance,
+            credit: &credit,
+            newly_reserved,
+            formerly_reserved,
+        };
         Some(
             self.overflow_states(periods, overflow, [skips_allowance, skips_credit])
                 [usize::from(overflow.is_credit(at))],

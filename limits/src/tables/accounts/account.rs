@@ -389,7 +389,8 @@ impl Account {
         let has_ended = tally.number() != self.newest().number() || self.has_ended(clock);
         let is_legacy =
             !clock.has_terms() || (has_ended && tally.soft().is_none() && clock.ended_at_level_4(tally.end()));
-        let terms = (!is_legacy).then(|| tally.terms(self.keys(), has_ended, book.payer().is_some(), open));
+        let payer = book.reserves_in(clock.level).filter(|_| book.overflow_removed_by().is_none());
+        let terms = (!is_legacy).then(|| tally.terms(self.keys(), has_ended, payer.is_some(), open));
         let reserved = tally.reserved(open);
         AccountPeriod {
             client,
@@ -400,7 +401,7 @@ impl Account {
             limit: tally.covering_limit(),
             granted: tally.granted(),
             used: tally.used(open),
-            reserved: reserved - book.payer().map_or(0, |_| tally.reserved_credit(reserved)),
+            reserved: reserved - payer.map_or(0, |_| tally.reserved_credit(reserved)),
             is_final: self.is_final(tally, book, clock),
             terms,
             is_retired: book.is_retired(),

@@ -161,9 +161,14 @@ impl AccountBook {
         self.payer.filter(|payer| payer.removed_by.is_none_or(is_before)).map(|payer| payer.book)
     }
 
-    /// Whether it still overflowed when its policy or its limit went away.
-    pub fn has_retired_overflow(&self) -> bool {
-        !self.is_current && self.payer.is_some_and(|payer| payer.removed_by.is_none())
+    /// The number of the book in which its reservations reserve credit. They still draw after the overflow has gone.
+    pub fn reserves_in(&self, level: Level) -> Option<u64> {
+        if level.keeps_credit_reserved() { self.payer.map(|payer| payer.book) } else { self.payer() }
+    }
+
+    /// The revision of the policies that has removed its overflow and left its limit.
+    pub fn overflow_removed_by(&self) -> Option<u64> {
+        self.payer?.removed_by
     }
 
     /// Whether its periods overflow, or once did.

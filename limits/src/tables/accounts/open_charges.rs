@@ -33,12 +33,15 @@ pub(crate) struct OpenCharges {
     periods: OrdMap<(CounterId, PeriodId), ChargeSum>,
     /// The same by [stint](super::cover). Stint 0 is left out, because most periods have no other.
     stints: OrdMap<((CounterId, PeriodId), u32), ChargeSum>,
+    /// The same by the revision of the policies at which they were made.
+    revisions: OrdMap<((CounterId, PeriodId), u64), ChargeSum>,
 }
 
 impl OpenCharges {
     /// Adds a charge, or removes it.
-    pub fn index(&mut self, key: (CounterId, PeriodId), stint: u32, amount: u64, is_added: bool) {
+    pub fn index(&mut self, key: (CounterId, PeriodId), stint: u32, revision: u64, amount: u64, is_added: bool) {
         change(&mut self.periods, key, amount, is_added);
+        change(&mut self.revisions, (key, revision), amount, is_added);
         if stint > 0 {
             change(&mut self.stints, (key, stint), amount, is_added);
         }
@@ -96,6 +99,11 @@ pub(crate) struct PeriodCharges<'a> {
 }
 
 impl PeriodCharges<'_> {
+    /// The amount of those that were made before this revision of the policies.
+    pub fn amount_before(&self, revision: u64) -> u128 {
+        self.open.revisions.range((self.key, 0)..(self.key, revision)).map(|(_, sum)| sum.amount).sum()
+    }
+
     /// Those that were made in the stint with this number. None for 0.
     pub fn in_stint(&self, number: u32) -> ChargeSum {
         self.open.stints.get(&(self.key, number)).copied().unwrap_or_default()

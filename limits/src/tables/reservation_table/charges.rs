@@ -40,7 +40,7 @@ impl ChargeIndex {
             let counter = charge.counter;
             let total = charge.total(charge.hits);
             if let Some(period) = charge.period() {
-                self.open.index((counter, period), charge.stint(), total, is_added);
+                self.open.index((counter, period), charge.stint(), charge.revision, total, is_added);
                 if charge.algorithm == Algorithm::CalendarWindow {
                     let period = ReservedPeriod {
                         policy: charge.policy,

@@ -4,7 +4,7 @@
 //! the order of settlements changes nothing, and none has to return credit.
 
 use super::Account;
-use crate::tables::accounts::{AccountClock, PeriodId, Tally};
+use crate::tables::accounts::{AccountClock, PeriodId, Tally, saturated};
 
 impl Account {
     pub fn used_in_newest(&self, clock: AccountClock<'_>) -> u64 {
@@ -23,6 +23,17 @@ impl Account {
         }
         let older = self.stored.older();
         older.iter().fold(0, |sum, tally| sum.saturating_add(self.reserved_credit_of(tally, clock)))
+    }
+
+    /// What the reservations from before this revision, which has removed the overflow, may need of the balance.
+    pub fn credit_reserved_before(&self, revision: u64, clock: AccountClock<'_>) -> u64 {
+        let older = self.stored.older();
+        let amounts = older.iter().chain([self.newest()]).map(|tally| {
+            let reserved = saturated(self.open_charges(tally, clock).amount_before(revision));
+            // A soft limit lets later requests take the allowance that the reservations had.
+            if tally.plan().soft { reserved } else { tally.reserved_credit(reserved) }
+        });
+        amounts.fold(0, u64::saturating_add)
     }
 
     /// For a balance: what it has paid beyond its credit.

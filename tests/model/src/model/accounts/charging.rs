@@ -71,6 +71,7 @@ impl Accounts {
             .collect();
         let settled = |id| added.get(&id).filter(|it| **it > 0).map(|it| if reservation.is_some() { 0 } else { *it });
         self.charged.clear();
+        self.note_former_overflows(model);
         // A balance must exist before it pays.
         let (credits, others): (Vec<_>, Vec<_>) = all.iter().partition(|(_, own)| own[0].0.is_credit());
         for (&id, own) in credits.into_iter().chain(others) {

@@ -12,7 +12,8 @@ impl Account {
     /// What a row shows of a period.
     pub(super) fn figures(&self, model: &Model, period: &Period) -> Figures {
         let own = &period.amounts;
-        let overflows = model.books[&self.book].target().is_some();
+        // The balance still pays for the reservations of a retired limit.
+        let overflows = model.books[&self.book].payer.is_some();
         let beyond = if overflows { own.reserved_beyond() } else { 0 };
         let has_drawn = period.has_overflow || (overflows && !period.has_ended);
         Figures {
@@ -35,9 +36,35 @@ impl Accounts {
 
     /// What the reservations of a client need of its balance in this book.
     pub(super) fn reserved_credit(&self, model: &Model, book: &Book, client: &[String]) -> u64 {
-        let number = Some(model.books[book].number);
-        let sources = self.all.values().filter(|it| it.client == client && model.books[&it.book].target() == number);
-        sources.filter(|it| !it.is_gone).flat_map(|it| &it.periods).map(|it| it.amounts.reserved_beyond()).sum()
+        let sources = self.all.iter().filter(|(_, it)| it.client == client);
+        sources.map(|(id, _)| self.credit_reserved_by(model, *id, book)).sum()
+    }
+
+    /// A balance keeps what it may have to pay for a reservation, whatever has become of the overflow.
+    fn credit_reserved_by(&self, model: &Model, allowance: CounterId, balance: &Book) -> u64 {
+        let Some(account) = self.account(allowance) else { return 0 };
+        let number = model.books[balance].number;
+        let amounts = account.periods.iter().map(|period| {
+            let reserved = self.reserved_with_payer(allowance, period.serial, number);
+            let may_lose_allowance = period.amounts.plan.soft && model.books[&account.book].payer.is_none();
+            if may_lose_allowance { reserved } else { reserved.min(period.amounts.reserved_beyond()) }
+        });
+        amounts.sum()
+    }
+
+    /// Notes for a request what each balance keeps for overflows that are no longer in force.
+    pub(super) fn note_former_overflows(&mut self, model: &Model) {
+        let of_balance = |balance: &Account| {
+            let is_former = |it: &Account| it.client == balance.client && model.books[&it.book].target().is_none();
+            let sources = self.all.iter().filter(|(_, it)| is_former(it));
+            sources.map(|(id, _)| self.credit_reserved_by(model, *id, &balance.book)).sum()
+        };
+        let balances = self.all.iter().filter(|(_, it)| it.book.period.is_none() && !it.is_gone);
+        self.formerly_reserved = balances.map(|(id, it)| (*id, of_balance(it))).collect();
+    }
+
+    pub(super) fn formerly_reserved(&self, id: CounterId) -> u64 {
+        self.formerly_reserved.get(&id).copied().unwrap_or(0)
     }
 
     pub(super) fn follow_reserved_credit(&mut self, model: &Model) {

@@ -78,6 +78,8 @@ struct Account {
 
 #[derive(Default)]
 pub struct Accounts {
+    /// See [`Self::note_former_overflows`].
+    formerly_reserved: BTreeMap<CounterId, u64>,
     /// What a node that denies the present request by itself would believe.
     pub denial_is_said_to_write: Option<bool>,
     all: BTreeMap<CounterId, Account>,

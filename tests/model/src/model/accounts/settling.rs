@@ -91,6 +91,12 @@ impl Accounts {
         }
     }
 
+    /// What a period has of the reservations whose excess the balance in this book pays.
+    pub(super) fn reserved_with_payer(&self, counter: CounterId, serial: u64, payer: u64) -> u64 {
+        let is_counted = |it: &&Part| (it.counter, it.serial, it.payer) == (counter, Some(serial), Some(payer));
+        self.reservations.values().flatten().filter(is_counted).map(Part::charged).sum()
+    }
+
     /// The balance that pays for the excess of one of the `parts` of a reservation. None does that has a part of its own.
     fn payer(&self, model: &Model, part: &Part, parts: &[Part]) -> Option<CounterId> {
         let account = self.account(part.counter).filter(|_| !self.listing.lacks(part.counter))?;
@@ -119,7 +125,7 @@ impl Accounts {
             (ReservationCommand::SettleCosts { reservation, hits, costs }, _) => (*reservation, *hits, costs),
             _ => return Ok(()),
         };
-        let parts = self.reservations.remove(&id).unwrap_or_default();
+        let parts = self.reservations.get(&id).cloned().unwrap_or_default();
         for part in &parts {
             let used = part.unit.as_ref().map_or(hits, |unit| costs.get(unit)).unwrap_or(part.amount);
             let Some(least) = self.settle_part(model, id, (part, self.payer(model, part, &parts)), used)? else {
@@ -139,6 +145,7 @@ impl Accounts {
             let is_right = said.is_some_and(|said| said.charged == used && (covers(said) || !is_shown));
             ensure(is_right, "the settlement of an account reports too little", || format!("{outcome:?}: {least:?}"))?;
         }
+        self.reservations.remove(&id);
         Ok(())
     }
 
@@ -155,12 +162,7 @@ impl Accounts {
             return self.settle_earlier(model, part, self.beyond_unrefunded(part, used)).map(|_| None);
         };
         let credit = payer.map(|payer| &self.all[&payer]).map_or(0, |balance| {
-            let mut reserved = self.reserved_credit(model, &balance.book, &balance.client);
-            // A balance does not show what it will have to pay for a retired allowance.
-            let is_retired = |book| model.books[book].payer.is_some() && model.books[book].target().is_none();
-            if let Some(account) = self.account(part.counter).filter(|it| is_retired(&it.book)) {
-                reserved += account.periods.iter().map(|it| it.amounts.reserved_beyond()).sum::<u64>();
-            }
+            let reserved = self.reserved_credit(model, &balance.book, &balance.client);
             (balance.newest().amounts.left() - reserved.cast_signed()).max(0).unsigned_abs()
         });
         let Some(period) = self.period_mut(part.counter, serial) else { return Ok(None) };
@@ -168,6 +170,7 @@ impl Accounts {
         let beyond = without_credit.left().min(0).unsigned_abs();
         let overdrawn = beyond.min(after.saturating_sub(before)).saturating_sub(credit).div_ceil(part.times);
         self.spend(model, part.counter, serial, payer, Usage::Settle(id, after));
+        self.reservations.entry(id).and_modify(|parts| parts.retain(|it| it.counter != part.counter));
         self.ended_in.push((part.counter, serial));
         Ok(Some(Settled { charged: used, refunded: before.saturating_sub(after) / part.times, overdrawn }))
     }

@@ -77,7 +77,7 @@ impl Accounts {
     ) -> Checked {
         for (at, (&(line, state), &(of_credit, its_state))) in allowance.iter().zip(credit).enumerate() {
             let (period, balance) = (self.standing(model, line, inherited), self.standing(model, of_credit, 0));
-            let reserved = self.reserved_with(line.key.1, &period);
+            let reserved = self.reserved_with(line.key.1, &period) + self.formerly_reserved(of_credit.key.1);
             let available = (balance.left() - reserved.cast_signed()).max(0).unsigned_abs();
             let needed = needed(model, &allowance[..=at], is_partial);
             let is_exceeded = needed > period.left().max(0).unsigned_abs() + available;
@@ -121,7 +121,8 @@ impl Accounts {
                 Some(_) => (own.total() - own.reserved_beyond(), own.left()),
                 None => (own.total(), own.left()),
             };
-            check_total(line, state, &own, (used, left))?;
+            let reserved = self.formerly_reserved(id);
+            check_total(line, state, &own, (used + reserved, left - reserved.cast_signed()))?;
             self.check_reset(model, line, state)?;
         }
         Ok(())
@@ -130,6 +131,7 @@ impl Accounts {
     /// Checks a counter that is in no overflow, before a request without a time is charged.
     pub(super) fn check_states(&self, model: &Model, own: &Stated<'_>, effect: Effect) -> Checked {
         let (id, Effect { charged, is_restated, .. }) = (own[0].0.key.1, effect);
+        let reserved = self.formerly_reserved(id);
         for (at, &(line, state)) in own.iter().enumerate() {
             // Until a charge creates the account, each calendar finds its own window in the plain counter.
             let alike = own.iter().find(|(other, _)| other.period == line.period).unwrap().1;
@@ -137,17 +139,17 @@ impl Accounts {
             let (before, needed) =
                 (self.standing(model, line, inherited), needed(model, &own[..=at], effect.is_partial));
             let detail = || format!("{state:?} for {needed}, with {before:?}: {:?}", self.account(id));
-            let is_exceeded = needed > 0 && needed.cast_signed() > before.left();
+            let is_exceeded = needed > 0 && needed.cast_signed() > before.left() - reserved.cast_signed();
             ensure(
                 state.exceeded == is_exceeded && state.overflow.is_none(),
                 "an account has a wrong verdict",
                 detail,
             )?;
 
-            let (total, mut after) = (before.total(), before.clone());
+            let (total, mut after) = (before.total() + reserved, before.clone());
             let used = state.total.used().filter(|used| !is_restated && (total..=total + charged).contains(used));
             after.charge(used.map_or(charged, |used| used - total));
-            check_total(line, state, &after, (after.total(), after.left()))?;
+            check_total(line, state, &after, (after.total() + reserved, after.left() - reserved.cast_signed()))?;
             self.check_reset(model, line, state)?;
             // The next period has the plain limit. A `Balance` has none, and an override may end sooner.
             let fits_later = line.limit.calendar.is_some() && needed <= before.plan.limit;
