@@ -59,7 +59,12 @@ pub(crate) fn kept_adjustment(state: &ReplicatedState, policy: PolicyId, entry: 
 
 fn is_period_listed(state: &ReplicatedState, policy: PolicyId, stored: &StoredAdjustment, words: CounterWords) -> bool {
     let Some((account, book)) = account_of(state, policy, stored) else { return false };
-    stored.periods(words).into_iter().flatten().any(|period| listed_period(state, period, &account, book).is_some())
+    let Some([own, open]) = stored.periods(words) else { return false };
+    // A period that becomes final late can outlast later ones, whose adjustments are the only links to its own.
+    let is_earlier = |period: &Tally| open.number.wrapping_sub(period.number()).cast_signed() > 0;
+    [own, open].into_iter().any(|period| listed_period(state, period, &account, book).is_some())
+        || (state.level.expires_adjustments_in_order()
+            && account.ended(book, state.account_clock()).iter().any(is_earlier))
 }
 
 /// `None` if the account no longer lists it.

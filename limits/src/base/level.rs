@@ -537,8 +537,8 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
-    /// An adjustment of a balance stays at least as long as the one before it. Before, a lower `keepPeriods` let it go first,
-    /// which hid the earlier ones from its client's page.
+    /// An adjustment stays at least as long as the one before it. Before, it could go first after `keepPeriods` was lowered, or
+    /// if an earlier period was kept longer. That hid the earlier ones from its client's page.
     pub const fn expires_adjustments_in_order(self) -> bool {
         self.0 >= EVERYDAY
     }

@@ -246,6 +246,22 @@ fn adjustment_of_a_balance_hides_no_earlier_one_after_keep_periods_is_lowered() 
 }
 
 #[test]
+fn adjustment_of_a_period_that_outlasts_later_ones_stays_on_the_page() {
+    for (level, on_page_and_in_list) in [(LATEST, (2, 2)), (feature_level::INVOICES, (0, 1))] {
+        let minute = of_tokens(calendar("minute", 1000, Period::Minute));
+        let mut world = world_of_level(level, billed(vec![minute, monthly()]));
+        world.hold(1, &tokens("a", 400));
+        world.reservation(ReservationCommand::Renew { reservation: ReservationId(1), ttl_ns: DAY });
+        world.grant("old", ("a", "minute"), 1);
+        world.advance(60 * SECOND).grant("new", ("a", "minute"), 1);
+        assert!((0..4).all(|_| world.advance(60 * SECOND).admits(&tokens("a", 1))));
+        world.advance(60 * SECOND).settle_tokens(1, 130);
+        let page = world.advance(36 * DAY).machine.account(&policy_name("p"), &named("a")).unwrap();
+        assert_eq!((page.adjustments.len(), world.trail().len()), on_page_and_in_list);
+    }
+}
+
+#[test]
 fn adjustment_of_a_deleted_client_has_no_name_even_if_that_returns() {
     let mut world = world(billed(vec![monthly()]));
     world.grant("pay-1", ("a", "month"), 5000);

@@ -65,7 +65,11 @@ impl Year {
             let alike = ended.clone().filter(|other| other.key.org == page.key.org && other.key.name == page.key.name);
             alike.count() <= kept && (kept > 1 || latest < page.key.end + 27 * DAY)
         };
-        latest < span.by + 27 * DAY && ended.clone().all(is_kept)
+        // Nobody records that a removed account was the only one with its billing day, so its period still grows too old.
+        let mut removed =
+            self.ledger.pages.iter().filter(|it| it.stage == Stage::Deleted && it.meter == Meter::Monthly);
+        let is_too_old = |page: &Page| kept == 1 && page.key.end > span.after && latest >= page.key.end + 31 * DAY;
+        latest < span.by + 27 * DAY && ended.clone().all(is_kept) && !removed.any(is_too_old)
     }
 
     fn audit_ended_row(&mut self, row: &Row, complete: bool) {

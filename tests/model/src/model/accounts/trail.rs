@@ -18,8 +18,10 @@ pub struct Entry {
     pub counter: CounterId,
     /// That of its period.
     serial: u64,
-    /// That of the period that was open, and whether that is listed.
+    /// That of the period that was open, and whether that or, from level 6 on, an earlier one is listed.
     open: (u64, bool),
+    /// How many periods came before the one that was open.
+    earlier: usize,
     /// It is kept until this time, and then while one of these periods is listed.
     until: u64,
     /// The bounds of its calendar period, while that is listed.
@@ -66,7 +68,9 @@ impl Accounts {
         }
         let key = (account.book.policy, shown.id.clone());
         let open = (account.newest().serial, false);
-        let entry = Entry { shown, fingerprint, counter, serial, open, until, listed_period: None, has_lapsed: false };
+        let earlier = account.newest().earlier;
+        let entry =
+            Entry { shown, fingerprint, counter, serial, open, earlier, until, listed_period: None, has_lapsed: false };
         self.trail.insert(key, entry);
     }
 
@@ -77,7 +81,11 @@ impl Accounts {
             let listed = |serial| periods().find(|it| it.serial == serial && self.listing.has(entry.counter, it));
             let (own, open) = (listed(entry.serial), listed(entry.open.0));
             entry.listed_period = own.map(|period| Bounds { start: period.start, end: period.end });
-            entry.open.1 = open.is_some();
+            // The history of an account has no gaps, even if a period outlasts later ones.
+            let follows_listed = model.feature_level >= EVERYDAY
+                && account.is_some_and(|it| it.first_serial <= entry.serial)
+                && periods().any(|it| it.earlier < entry.earlier && self.listing.has(entry.counter, it));
+            entry.open.1 = open.is_some() || follows_listed;
             entry.has_lapsed |= !entry.may_be_kept(model);
         }
     }
