@@ -208,7 +208,13 @@ pub(crate) fn settle(
         };
         free_credit = balance.newest().left().saturating_sub_unsigned(reserved_credit).max(0).unsigned_abs();
     }
-    let result = draft.edit_as_step(address.period, |period| period.settle(charge.stint(), difference))?;
+    let mut result = draft.edit_as_step(address.period, |period| period.settle(charge.stint(), difference))?;
+    let context = state.decision_context(state.now);
+    if let Difference::More(amount) = difference
+        && let reserved @ 1.. = context.credit_of_former_overflows(charge.policy, charge.counter, charge.algorithm)
+    {
+        result = draft.account().newest().left().saturating_sub_unsigned(reserved).min(0).unsigned_abs().min(amount);
+    }
     draft.finish().commit(state);
     Some(result.saturating_sub(free_credit))
 }

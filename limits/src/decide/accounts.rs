@@ -112,6 +112,10 @@ impl DecisionContext<'_> {
         AccountDemand { amount, needed }
     }
 
+    fn formerly_reserved(&self, charged: ChargedLimit<'_>) -> u64 {
+        self.credit_of_former_overflows(charged.charge.policy, charged.id, charged.limit.algorithm)
+    }
+
     fn purpose(&self, ChargedLimit { row, charge, .. }: ChargedLimit<'_>) -> Purpose {
         if self.reserve.is_some() || charge.spends_in(&row.policy) { Purpose::Spend } else { Purpose::Ask }
     }
@@ -137,7 +141,7 @@ impl DecisionContext<'_> {
         let before = open.account.newest();
         let is_soft = before.soft().unwrap_or(charged.limit.soft);
         let AccountDemand { amount, needed } = self.account_demand(charged, at, is_soft, own.earlier);
-        let reserved_credit = self.credit_of_former_overflows(charged);
+        let reserved_credit = self.formerly_reserved(charged);
         let mut state = state_of(before, reserved_credit, charged.is_skipped(), clock);
         if needed > state.remaining.cast_signed() {
             // The next period has no grants, and a `Balance` has no next period.
@@ -309,7 +313,7 @@ impl DecisionContext<'_> {
             return Some(state);
         }
         let (_, tally) = self.account_after(charged, writes)?;
-        Some(state_of(&tally, self.credit_of_former_overflows(charged), charged.is_skipped(), self.account_clock()))
+        Some(state_of(&tally, self.formerly_reserved(charged), charged.is_skipped(), self.account_clock()))
     }
 
     /// The account of a limit after these writes, and its newest period under the plan of this charge.

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use super::accounts::ChargedLimit;
 use super::{DecisionContext, TermsSource};
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
@@ -26,16 +25,15 @@ impl<'a> DecisionContext<'a> {
 
     /// The part that belongs to overflows that the policy no longer has, before the present request.
     #[inline]
-    pub(super) fn credit_of_former_overflows(&self, charged: ChargedLimit<'_>) -> u64 {
-        let policy = charged.charge.policy;
+    pub fn credit_of_former_overflows(&self, policy: PolicyId, id: CounterId, algorithm: Algorithm) -> u64 {
         let is_former = |book: &AccountBook| book.has_had_payer() && book.payer().is_none();
-        let may_have_any = charged.limit.algorithm == Algorithm::Balance
-            && charged.row.books.all().any(is_former)
+        let may_have_any = algorithm == Algorithm::Balance
+            && self.table.row(policy).is_some_and(|row| row.books.all().any(is_former))
             && self.reservations.charges.unsettled.has_any(policy);
         if !may_have_any {
             return 0;
         }
-        let balance = self.account_with_book(policy, charged.id);
+        let balance = self.account_with_book(policy, id);
         balance.map_or(0, |(balance, _)| self.credit_reserved_in(policy, &balance, is_former))
     }
 

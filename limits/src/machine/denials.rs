@@ -6,7 +6,7 @@ use super::StateMachine;
 use crate::base::time::ClusterTime;
 use crate::log::command::Charge;
 use crate::log::outcome::{Decision, Total};
-use crate::policy::{Overdraft, PolicyId};
+use crate::policy::{Algorithm, Overdraft, PolicyId};
 use crate::tables::blocks;
 
 impl StateMachine {
@@ -39,14 +39,20 @@ impl StateMachine {
             for ((at, (limit, id)), state) in context.limits_of(row, charge).enumerate().zip(&mut states) {
                 let kept = || reserved.kept_in(id, charge.policy, ClusterTime(0));
                 let credit = state.credit_position(fit.len()).and_then(|position| all.get(position));
+                let balance = row.policy.overflow_at(at).and_then(|it| charge.counters.get(usize::from(it.credit)));
+                let of_account = || {
+                    let (balance, algorithm) = balance.map_or((id, limit.algorithm), |id| (*id, Algorithm::Balance));
+                    let credit = context.credit_of_former_overflows(charge.policy, balance, algorithm);
+                    reserved.open.newest_of(id).saturating_add(credit)
+                };
                 let left = match state.total {
                     // Its allowance answers for both.
                     _ if state.is_credit() => u64::MAX,
                     _ if let Some(credit) = credit => {
-                        state.remaining.saturating_add(credit.remaining).saturating_add(reserved.open.newest_of(id))
+                        state.remaining.saturating_add(credit.remaining).saturating_add(of_account())
                     }
                     Total::OfAccount { used, allowance, .. } => {
-                        allowance.saturating_sub(used.saturating_sub(reserved.open.newest_of(id)))
+                        allowance.saturating_sub(used.saturating_sub(of_account()))
                     }
                     Total::OfWindow { used } => limit.capacity().saturating_sub(used.saturating_sub(kept())),
                     Total::Unknown => state.remaining.saturating_add(kept()).min(limit.capacity()),

@@ -24,7 +24,7 @@ use self::encoder::PieceEncoder;
 use crate::machine::StateMachine;
 use crate::state::ReplicatedState;
 
-/// The versions of a snapshot: the second with [`Level::has_snapshot_version_2`], and so on. All can be read.
+/// The versions of a snapshot: the second with [`crate::Level::has_snapshot_version_2`], and so on. All can be read.
 pub const VERSIONS: [u8; 6] = [1, 2, 3, 4, 5, 6];
 
 /// One counter: id, three words, policy, algorithm. From version 4 on its label follows.

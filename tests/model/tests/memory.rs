@@ -167,6 +167,7 @@ fn counted_bytes_cover_real_bytes_and_are_less_than_three_times_as_many() {
     overrides_take_at_most_300_bytes_and_count_about_as_many();
     snapshot_is_decoded_into_the_memory_of_released_counters();
     account_with_a_plan_takes_at_most_300_bytes_and_a_report_id_40();
+    reservation_of_accounts_counts_its_real_bytes();
 }
 
 fn allocated() -> usize {
@@ -281,4 +282,38 @@ fn account_with_a_plan_takes_at_most_300_bytes_and_a_report_id_40() {
     assert_eq!(row.terms.unwrap().keys.unwrap().iter().collect::<Vec<_>>(), [("plan", "pro")]);
     assert_eq!((row.used, node.machine.report_ids()[0].ids), (2, ACCOUNTS));
     assert!(account <= 300 && id <= 40);
+}
+
+fn reservation_of_accounts_counts_its_real_bytes() {
+    for limits in [1, 16] {
+        let mut node = Node::new(Algorithm::FixedWindow, 1);
+        let date = Date::from_seconds(1_800_000_000);
+        let parts = vec![Part::SetDate(Some(date.offset_from(ClusterTime(0))))];
+        node.machine.apply(&Batch { stamp: ClusterTime(0), parts });
+        let mut policy = Policy { overrides: vec![], ..price_list(node.machine.rules().policies().next().unwrap().3) };
+        policy.limits =
+            (0..limits).map(|at| Limit { name: format!("limit-{at}"), ..policy.limits[0].clone() }).collect();
+        node.send(vec![Command::ChangePolicies(PolicyChange::Put(Owner::Api, vec![policy]))]);
+        let rules = node.machine.rules();
+        // The first round creates the accounts, which have a bound of their own.
+        let [_, real] = [false, true].map(|reserves| {
+            let before = node.allocated();
+            for number in 0..RECORDS {
+                let descriptor = Descriptor::of([("client_id", &*number.to_string())]);
+                let mut matched = rules.match_request(&Request::of("billing", descriptor));
+                rules.resolve_periods(&mut matched, date);
+                let Matched { revision, charges, .. } = matched;
+                let reservation = ReservationId(number.into());
+                let reserve =
+                    reserves.then_some(Reserve { reservation, ttl_ns: SECOND + number, slots: 1, wait_ns: 0 });
+                let attempt = Attempt { revision, charges, partial: false, key: None, reserve, owner: None };
+                node.now += 1;
+                node.send(vec![ReservationCommand::Attempt(Box::new(attempt)).into()]);
+            }
+            (node.allocated() - before) as u64 / RECORDS
+        });
+        let counted = node.machine.counted_bytes() / RECORDS;
+        println!("figure: reservation of {limits} accounts: {real} bytes, {counted} counted");
+        assert!((real..3 * real).contains(&counted));
+    }
 }

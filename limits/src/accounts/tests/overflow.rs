@@ -144,6 +144,13 @@ fn credit_stays_reserved_after_its_overflow_has_gone() {
             world.put(policy);
             world.advance(3 * SECOND);
             let free = allowance + 300 - reserved;
+            for (cost, fits) in [(allowance + 300, true), (allowance + 301, false)] {
+                let Command::Decide { charges, .. } = world.command(&tokens("a", cost)) else { unreachable!() };
+                assert_eq!(
+                    world.machine.fit_without_reservations(world.machine.now(), &charges).contains(&false),
+                    !fits
+                );
+            }
             assert_eq!([free + 1, free].map(|cost| world.admits(&tokens("a", cost))), [false, true]);
             assert!(world.open("a").contains(&(300 - reserved, reserved)));
             world.settle_tokens(1, 1100);
@@ -166,6 +173,15 @@ fn settlement_counts_its_reserved_credit_after_its_overflow_or_its_policy_has_go
         assert_eq!(world.settle_tokens(1, 1350).overdrawn, 50);
         assert_eq!(world.split(), [1000, 0, 350, 350, 0]);
     }
+}
+
+#[test]
+fn settlement_on_the_balance_itself_overdraws_the_credit_that_a_former_overflow_needs() {
+    let mut world = with_credit(300);
+    world.hold(1, &tokens("a", 1100));
+    world.put(billed(vec![credit()]));
+    world.hold(2, &tokens("a", 150));
+    assert_eq!(world.settle_tokens(2, 280).overdrawn, 80);
 }
 
 #[test]

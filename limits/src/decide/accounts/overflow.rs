@@ -69,7 +69,7 @@ impl DecisionContext<'_> {
         let is_soft = credit.account.newest().plan().soft;
         let AccountDemand { amount, needed } =
             self.account_demand(limits[0], overflow.allowance.into(), is_soft, of_allowance.earlier);
-        let formerly_reserved = self.credit_of_former_overflows(limits[1]);
+        let formerly_reserved = self.formerly_reserved(limits[1]);
         let states_of = |account: &Account, credit: &Account, newly_reserved| {
             let periods = BothPeriods {
                 account,
@@ -158,7 +158,7 @@ impl DecisionContext<'_> {
             let (limit, id) = self.limits_of(charged.row, charged.charge).nth(position.into())?;
             let charged = ChargedLimit { limit: &limit, id, ..charged };
             let (account, tally) = self.account_after(charged, writes)?;
-            Some((account, tally, charged.is_skipped(), self.credit_of_former_overflows(charged)))
+            Some((account, tally, charged.is_skipped(), self.formerly_reserved(charged)))
         };
         let (account, allowance, skips_allowance, _) = after(overflow.allowance)?;
         let (_, credit, skips_credit, formerly_reserved) = after(overflow.credit)?;

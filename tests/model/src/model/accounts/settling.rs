@@ -165,9 +165,11 @@ impl Accounts {
             let reserved = self.reserved_credit(model, &balance.book, &balance.client);
             (balance.newest().amounts.left() - reserved.cast_signed()).max(0).unsigned_abs()
         });
+        self.note_former_overflows(model);
+        let reserved = self.formerly_reserved(part.counter).cast_signed();
         let Some(period) = self.period_mut(part.counter, serial) else { return Ok(None) };
         let without_credit = period.amounts.after(Entry::Spend(Usage::Settle(id, after), None));
-        let beyond = without_credit.left().min(0).unsigned_abs();
+        let beyond = (without_credit.left() - reserved).min(0).unsigned_abs();
         let overdrawn = beyond.min(after.saturating_sub(before)).saturating_sub(credit).div_ceil(part.times);
         self.spend(model, part.counter, serial, payer, Usage::Settle(id, after));
         self.reservations.entry(id).and_modify(|parts| parts.retain(|it| it.counter != part.counter));
