@@ -2,7 +2,6 @@
 
 import asyncio
 import math
-import os
 import time
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -11,7 +10,7 @@ from typing import NamedTuple
 
 from cluster import Cluster
 from drivers import Driver, Json, run_driver
-from tests.durations import documented_duration
+from tests.durations import checks_durations, documented_duration
 
 RATE = 10
 TOTAL = 1_000_000
@@ -111,6 +110,6 @@ async def work_through_restart(cluster: Cluster) -> None:
 
 def test_workers_share_a_limit_through_a_rolling_restart(tmp_path: Path) -> None:
     # Restarts in quick succession save CPU time. The documented figure is for the default.
-    settings = {} if "CHECK_DURATIONS" in os.environ else {"DRAIN_DELAY": "1s"}
+    settings = {} if checks_durations() else {"DRAIN_DELAY": "1s"}
     with Cluster(tmp_path, POLICY, settings=settings) as cluster:
         asyncio.run(work_through_restart(cluster))
