@@ -93,7 +93,8 @@ test-page: ## Test the page at /ui in Chromium, which it installs from Debian
 test-python: ## Check and test the Python client, in a virtual environment below target/python
 	CARGO="$(CARGO)" tests/python.sh
 
-test-go: ## Check the Go client with gofmt, go vet and staticcheck, and test it with the race detector
+test-go: ## Check the Go client with gofmt, go vet, staticcheck and apidiff, and test it with the race detector
+	tests/library-apis.sh go
 	CARGO="$(CARGO)" tests/go.sh
 
 test-typescript: ## Check the TypeScript client with Biome and tsc, and test it

@@ -22,17 +22,24 @@ type Period struct {
 	Soft      *bool      // the plan counts, but denies nothing; nil for a period from before 0.5
 	Retired   bool       // its limit was renamed, replaced or deleted, and decides nothing any more
 	Drawn     int64      // what a balance has paid because the limit overflows; Used + Drawn was spent
-	Overdrawn *int64     // the part of Drawn that no credit covers; nil without an overflow, or if it drew before 0.6
 }
 
-// A periodBody is a Period as a node sends it. Nodes before 0.5 send no planLimit.
-type periodBody struct {
+// A DetailedPeriod is a [Period] with further values.
+type DetailedPeriod struct {
 	Period
+	Overdrawn *int64 // the part of Drawn that no credit covers; nil without an overflow, or if it drew before 0.6
+
+	_ struct{} // Literals must name their fields, so that more can be added.
+}
+
+// A periodBody is a DetailedPeriod as a node sends it. Nodes before 0.5 send no planLimit.
+type periodBody struct {
+	DetailedPeriod
 	PlanLimit *int64
 }
 
-func (b periodBody) period() Period {
-	period := b.Period
+func (b periodBody) period() DetailedPeriod {
+	period := b.DetailedPeriod
 	period.PlanLimit = b.Limit
 	if b.PlanLimit != nil {
 		period.PlanLimit = *b.PlanLimit
@@ -48,6 +55,19 @@ func (p Period) Remaining() int64 { return max(p.Limit+p.Granted-p.Used-p.Reserv
 // was never charged. A Retired period is included only if no current limit has its name. It needs
 // the admin port, or a data port that requires tokens.
 func (c *Client) Account(ctx context.Context, policy string, customer Descriptor) ([]Period, error) {
+	detailed, err := c.DetailedAccount(ctx, policy, customer)
+	if err != nil {
+		return nil, err
+	}
+	periods := make([]Period, len(detailed))
+	for i, period := range detailed {
+		periods[i] = period.Period
+	}
+	return periods, nil
+}
+
+// DetailedAccount is like [Client.Account], but returns each period as a [DetailedPeriod].
+func (c *Client) DetailedAccount(ctx context.Context, policy string, customer Descriptor) ([]DetailedPeriod, error) {
 	if err := c.begin(); err != nil {
 		return nil, err
 	}
@@ -74,7 +94,7 @@ func (c *Client) Account(ctx context.Context, policy string, customer Descriptor
 	for _, body := range page.Periods {
 		isCurrent[body.Name] = isCurrent[body.Name] || !body.Retired
 	}
-	periods := make([]Period, 0, len(page.Periods))
+	periods := make([]DetailedPeriod, 0, len(page.Periods))
 	for _, body := range page.Periods {
 		// The first page has all periods of this customer. Retired ones with further keys belong to others.
 		isOwn := len(body.Client) <= len(customer)

@@ -38,6 +38,50 @@ func TestEventsWaitOnlyAfterAnEmptyBatchAndSkipUnknownTypes(t *testing.T) {
 	}
 }
 
+func TestOverdrawnAndCutOffAreNilOnlyIfTheNodeOmitsThem(t *testing.T) {
+	for _, test := range []struct{ fields, overdrawn, cutOff string }{
+		{`,"overdrawn":7,"cutOff":true`, "7", "true"},
+		{`,"overdrawn":0,"cutOff":false`, "0", "false"},
+		{"", "null", "null"},
+	} {
+		fake, ctx := startFakeNode(t), context.Background()
+		c, period := newClient(t, Config{}, fake.url), `{"name":"monthly","limit":5`+test.fields+`}`
+		go func() {
+			account := `{"adjustments":[],"periods":[` + period + `]}`
+			events := `{"events":[{"type":"dev.quorate.threshold.reached","data":` + period + `}]}`
+			for _, body := range []string{account, account, period, events} {
+				(<-fake.requests).reply(200, body)
+			}
+		}()
+		expect := func(what string, value any, want string) {
+			if got, _ := json.Marshal(value); string(got) != want {
+				t.Errorf("%s: got %s, want %s", what, got, want)
+			}
+		}
+		if plain, err := c.Account(ctx, "shop/plan", nil); len(plain) != 1 || plain[0].PlanLimit != 5 {
+			t.Fatalf("got %+v, %v", plain, err)
+		}
+		periods, err := c.DetailedAccount(ctx, "shop/plan", nil)
+		if len(periods) != 1 {
+			t.Fatalf("got %+v, %v", periods, err)
+		}
+		expect("period.Overdrawn", periods[0].Overdrawn, test.overdrawn)
+		adjusted, err := c.Adjust(ctx, "shop/plan", Adjustment{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect("adjusted.Overdrawn", adjusted.Overdrawn, test.overdrawn)
+		for batch, err := range c.DetailedEvents(ctx, "shop", "") {
+			if len(batch.Events) != 1 {
+				t.Fatalf("got %+v, %v", batch, err)
+			}
+			expect("event.Overdrawn", batch.Events[0].Overdrawn, test.overdrawn)
+			expect("event.CutOff", batch.Events[0].CutOff, test.cutOff)
+			break
+		}
+	}
+}
+
 func TestPolicyOrNamespaceOfTheWrongFormIsRejected(t *testing.T) {
 	c := newClient(t, Config{}, startFakeNode(t).url)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -28,6 +28,8 @@ type Adjusted struct {
 	Repeated bool     // its ID had already counted, perhaps in this call if an answer was lost
 	Before   *Figures // the period just before the ID counted; nil with nodes before 0.5
 
+	Overdrawn *int64 // of its Period, as in [DetailedPeriod]
+
 	_ struct{} // Literals must name their fields, so that more can be added.
 }
 
@@ -63,9 +65,9 @@ func (c *Client) Adjust(ctx context.Context, policy string, adjustment Adjustmen
 	if err := c.fetch(ctx, call{path: path + ":adjust", body: body, lane: waitLane}, &result); err != nil {
 		return Adjusted{}, err
 	}
-	adjusted := Adjusted{Repeated: result.Repeated, Before: result.Before}
+	adjusted := Adjusted{Repeated: result.Repeated, Before: result.Before, Overdrawn: result.Overdrawn}
 	if period := result.period(); period.Name != "" {
-		adjusted.Period = &period
+		adjusted.Period = &period.Period
 	}
 	return adjusted, nil
 }

@@ -129,7 +129,7 @@ func run(ctx context.Context, c call) (object, error) {
 	case "settle":
 		return settle(lookUp[*quorate.Reservation](&reservations, c.Reservation), c)
 	case "account":
-		periods, err := client.Account(ctx, c.Policy, c.Key)
+		periods, err := client.DetailedAccount(ctx, c.Policy, c.Key)
 		byName := object{}
 		for _, period := range periods {
 			if byName[period.Name] == nil { // The first one, as a search finds it.
@@ -158,7 +158,7 @@ func run(ctx context.Context, c call) (object, error) {
 		defer cancel()
 		return object{}, client.Shutdown(ctx)
 	case "events":
-		for batch, err := range client.Events(ctx, c.Namespace, c.After) {
+		for batch, err := range client.DetailedEvents(ctx, c.Namespace, c.After) {
 			if err != nil || len(batch.Events) > 0 {
 				return object{"events": each(batch.Events, eventJSON), "cursor": batch.Cursor}, err
 			}

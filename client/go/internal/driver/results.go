@@ -68,7 +68,7 @@ func settlementJSON(s quorate.Settlement) object {
 	return object{"charged": s.Charged, "refunded": s.Refunded, "overdrawn": s.Overdrawn, "costs": costs}
 }
 
-func periodJSON(p quorate.Period) object {
+func periodJSON(p quorate.DetailedPeriod) object {
 	return object{
 		"client": p.Client, "name": p.Name, "unit": p.Unit, "start": unixOrNil(p.Start), "end": unixOrNil(p.End),
 		"limit": p.Limit, "granted": p.Granted, "used": p.Used, "reserved": p.Reserved, "overage": p.Overage,
@@ -80,7 +80,7 @@ func periodJSON(p quorate.Period) object {
 func adjustedJSON(a quorate.Adjusted) object {
 	result := object{"repeated": a.Repeated}
 	if a.Period != nil {
-		result["period"] = periodJSON(*a.Period)
+		result["period"] = periodJSON(quorate.DetailedPeriod{Period: *a.Period, Overdrawn: a.Overdrawn})
 	}
 	if b := a.Before; b != nil {
 		result["before"] = object{
@@ -91,10 +91,10 @@ func adjustedJSON(a quorate.Adjusted) object {
 	return result
 }
 
-func eventJSON(e quorate.Event) object {
+func eventJSON(e quorate.DetailedEvent) object {
 	return object{
-		"id": e.ID, "policy": e.Policy, "threshold": e.Threshold, "denied": e.Denied, "period": periodJSON(e.Period),
-		"cutOff": e.CutOff,
+		"id": e.ID, "policy": e.Policy, "threshold": e.Threshold, "denied": e.Denied, "cutOff": e.CutOff,
+		"period": periodJSON(quorate.DetailedPeriod{Period: e.Period, Overdrawn: e.Overdrawn}),
 	}
 }
 
