@@ -72,10 +72,8 @@ fn replay_of_random_logs_reports_the_decisions_of_the_model() {
 /// A step of a test file that expects these decisions.
 fn step_spec(case: &Case, step: &Step, decided: &[Decided<'_>]) -> Value {
     let Step { after_ns, request, times } = step;
-    // A unit that no policy has would fail the step.
-    let units: Vec<_> = case.policies.iter().flat_map(|it| &it.limits).filter_map(|it| it.unit.as_deref()).collect();
-    let known = request.descriptors[0].costs.iter().filter(|(unit, _)| units.contains(unit));
-    let costs: Map<_, _> = known.map(|(unit, cost)| (unit.to_string(), json!(cost))).collect();
+    let costs: Map<_, _> =
+        request.descriptors[0].costs.iter().map(|(unit, cost)| (unit.to_string(), json!(cost))).collect();
     let admitted = decided.iter().filter(|it| it.verdict.admitted).count();
     let last = &decided.last().unwrap().verdict;
     let mut spec = json!({"request": entries(request), "times": times, "hits": request.hits, "costs": costs,

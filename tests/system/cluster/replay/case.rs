@@ -89,6 +89,11 @@ impl Case {
             let mut request = request(&mut generator);
             request.descriptors.truncate(1);
             request.descriptors[0].limit = None;
+            // A unit that no policy has would fail the step of a test file.
+            let is_known =
+                |unit| case.policies.iter().flat_map(|it| &it.limits).any(|it| it.unit.as_deref() == Some(unit));
+            let costs = request.descriptors[0].costs.iter().filter(|(unit, _)| is_known(*unit)).collect();
+            request.descriptors[0].costs = costs;
             if generator.happens(15) {
                 let client = request.descriptors[0].entries.iter_mut().find(|(key, _)| key == "client_id").unwrap();
                 client.1 = generator.one_of(&STRANGERS).into();
