@@ -27,6 +27,7 @@ run_tests() {
   cluster)
     tests=$(test_program cluster) || return
     "$tests" \
+      accounts::failures::nodes_fail_while_a_day_ends \
       commands::status_says_why_a_node_is_not_ready \
       failover::idle_leader_killed \
       failover::leader_killed_under_load \

@@ -1,4 +1,5 @@
-//! Accounts stay exact while a day ends and nodes fail. With `NIGHTLY=1` there are 100,000 customers.
+//! Accounts stay exact while a day ends and nodes fail. `make bench-durations` runs this with 100,000 customers, because
+//! only an optimized node replays their log within the deadline of a restart.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_harness::accounts::{Event, Period, events, periods};
 use quorate_harness::client::Client;
-use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually, figure, is_nightly, pause};
+use quorate_harness::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, checks_durations, eventually, figure, pause};
 use quorate_harness::overrides::date;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -165,10 +166,11 @@ fn assert_same<T: Ord + Debug>(what: &str, found: impl Iterator<Item = T>, expec
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_fail_while_a_day_ends_periods_and_events_are_exact() {
-    let builder = if is_nightly() { ClusterBuilder::new(3).exclusive() } else { ClusterBuilder::new(3).under_load() };
+    let is_large = checks_durations();
+    let builder = if is_large { ClusterBuilder::new(3).exclusive() } else { ClusterBuilder::new(3).under_load() };
     let run = Run {
         shifted: ShiftedCluster::start(builder, &ledger::policy()).await,
-        customers: if is_nightly() { 100_000 } else { 1000 },
+        customers: if is_large { 100_000 } else { 1000 },
         counts: Counts::default(),
         is_over: Cell::new(false),
     };
