@@ -198,7 +198,9 @@ impl Planner<'_> {
     fn desired_voters(&self, staying: &[&Member]) -> usize {
         let names: BTreeSet<&str> =
             staying.iter().filter(|member| !member.is_leaving()).map(|member| member.name.as_str()).collect();
-        self.voters_among(names.len())
+        // If both voters are leaving, a learner must take the place of one, or neither could ever go.
+        let kept = if self.keeps_two_voters { self.voters().len().min(2) } else { 0 };
+        self.voters_among(names.len()).max(kept)
     }
 
     /// A cluster of three has every acknowledged entry on two disks. That must hold while one member is replaced.

@@ -271,3 +271,9 @@ fn two_members_both_vote_only_during_a_vacancy() {
     assert_eq!(change(&leaving(vacant("VVL"), 2)), voters(&[1, 3], &[2]));
     assert_eq!(reasons(&leaving(vacant("VVl"), 2)), ["SecondVoter"]);
 }
+
+#[test]
+fn learner_takes_the_place_of_one_of_two_leaving_voters() {
+    let vacant = Observation { keeps_two_voters: true, leader: 2, ..seen("VVL", &[]) };
+    assert_eq!(change(&leaving(leaving(vacant, 1), 2)), voters(&[2, 3], &[1]));
+}
