@@ -31,6 +31,10 @@ impl RouteOwners {
         self.0.contains_key(route)
     }
 
+    pub fn get(&self, route: &PolicyName) -> Option<&BindingSummary> {
+        self.0.get(route).map(Arc::as_ref)
+    }
+
     /// Why the binding does not have this route; `None` if it has.
     pub fn conflict(&self, binding: &BindingSummary, route: &str) -> Option<String> {
         let owner = self.0.get(&binding.route(route)).filter(|owner| owner.name != binding.name)?;

@@ -101,12 +101,15 @@ impl<'a> GatewayPlanner<'a> {
             Some(_) => return Traffic::MayFail,
             None => {}
         }
-        if self.owners.conflict(summary, route).is_some() {
-            return Traffic::LimitedOtherwise;
+        let owner = self.owners.get(&summary.route(route)).unwrap_or(summary);
+        if owner.cluster.as_ref() != Some(&entry.cluster) {
+            // A cluster may never have had the binding if a user's entry names it, or if it was created again.
+            let created = cluster.resource.metadata.creation_timestamp.as_ref().map(|time| time.0);
+            let has_had_binding = policy.generated.is_some() && created <= policy.created;
+            return if has_had_binding { Traffic::LimitedOtherwise } else { Traffic::MayFail };
         }
-        if summary.cluster.as_ref() != Some(&entry.cluster) {
-            // A user's entry may name a cluster that has never had the binding.
-            return if policy.generated.is_some() { Traffic::LimitedOtherwise } else { Traffic::MayFail };
+        if owner.name != summary.name {
+            return Traffic::LimitedOtherwise;
         }
         match delivery {
             Some(Delivery::Stored { conflicts, .. }) if conflicts.contains_key(route) => Traffic::LimitedOtherwise,

@@ -33,8 +33,9 @@ struct Model {
 #[test]
 fn status_and_traffic_agree_after_random_changes() {
     let seeds = std::env::var("SEEDS").map_or(8, |seeds| seeds.parse().unwrap());
+    let first = std::env::var("FIRST").map_or(0, |first| first.parse().unwrap());
     let mut reasons = BTreeSet::new();
-    for seed in 0..seeds {
+    for seed in first..first + seeds {
         let mut teams = Teams::new(seed);
         let mut model = Model::default();
         model.world.is_enabled = true;

@@ -477,6 +477,19 @@ fn route_moves_to_another_cluster_once_that_has_the_binding() {
 }
 
 #[test]
+fn requests_may_fail_once_the_cluster_that_their_binding_has_left_is_created_again() {
+    let mistyped = json!({ "spec": { "clusterRef": { "name": "egde" } } });
+    let older = enforced().add(binding("web/b", &["r"], 0)).settled().change("quotabindings/b", &mistyped);
+    for world in [enforced(), older] {
+        let left = world.change("quotabindings/a", &mistyped).delivery(rejected(Reason::ClusterNotFound));
+        assert!(left.message().contains("HTTPRoute r follow another binding"), "{}", left.message());
+        let cluster = left.of_kind("RateLimitCluster").remove(0);
+        let message = left.add_newer(cluster).message();
+        assert!(message.contains("HTTPRoute r may fail"), "{message}");
+    }
+}
+
+#[test]
 fn older_binding_has_the_route_and_takes_it_over_without_a_gap() {
     let renamed = enforced().without("/a").add(binding("web/b", &["r"], 2));
     let conflicts = [("r".to_owned(), "a has it".to_owned())].into();
