@@ -42,11 +42,8 @@ use crate::state::ReplicatedState;
 use crate::tables::accounts::{Account, AccountBook};
 use crate::tables::algorithm::CounterValue;
 
-/// The account in a counter of this policy, with its book.
 fn load(state: &ReplicatedState, policy: PolicyId, id: CounterId) -> Option<(Account, &AccountBook)> {
-    let books = &state.table.row(policy)?.books;
-    let clock = state.account_clock();
-    Account::read(id, &state.counters.get(id, policy)?, books, clock)
+    state.decision_context(state.now).account_with_book(policy, id)
 }
 
 fn terms_source(state: &ReplicatedState, policy: PolicyId) -> Option<TermsSource<'_>> {
@@ -66,9 +63,6 @@ fn with_latest_keys(state: &ReplicatedState, policy: PolicyId, id: CounterId, va
     if inherit_keys(state, policy, &mut account, book) { account.store(book) } else { value }
 }
 
-/// Gives an account the latest keys of its client, and its open period the plan that they select. `None` if the policy has gone.
 fn update_terms(state: &ReplicatedState, policy: PolicyId, account: &mut Account, book: &AccountBook) -> Option<()> {
-    inherit_keys(state, policy, account, book);
-    terms_source(state, policy)?.update(account, book, state.account_clock());
-    Some(())
+    state.decision_context(state.now).update_terms(policy, account, book)
 }

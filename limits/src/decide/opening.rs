@@ -8,9 +8,9 @@ use crate::base::date::SpentAt;
 use crate::log::command::{Charge, CounterId};
 use crate::log::resolved::Resolved;
 use crate::log::spending::{AccountKeys, ClientValues, Spending};
-use crate::policy::Limit;
 use crate::policy::calendar::{Bounds, Calendar};
 use crate::policy::quota_override::Overridden;
+use crate::policy::{Limit, PolicyId};
 use crate::tables::accounts::cover::PeriodPlan;
 use crate::tables::accounts::{Account, AccountBook, AccountClock};
 use crate::tables::algorithm::CounterValue;
@@ -71,6 +71,18 @@ impl<'a> DecisionContext<'a> {
         'a: 'r,
     {
         TermsSource { row, overrides: self.overrides, level: self.level, after: None }
+    }
+
+    /// The account in a counter of this policy, with its book.
+    pub fn account_with_book(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
+        Account::read(id, &self.counters.get(id, policy)?, &self.table.row(policy)?.books, self.account_clock())
+    }
+
+    /// Gives an account the latest keys of its client, and its open period the plan that they select. `None` if the policy has gone.
+    pub fn update_terms(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) -> Option<()> {
+        self.inherit_keys(policy, account, book);
+        self.terms_source(self.table.row(policy)?).update(account, book, self.account_clock());
+        Some(())
     }
 
     /// An account of a charge's policy, as it is stored.

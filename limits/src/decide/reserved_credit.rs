@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{DecisionContext, TermsSource};
+use super::DecisionContext;
 use crate::log::command::CounterId;
 use crate::policy::{Algorithm, PolicyId};
 use crate::tables::accounts::{Account, AccountBook};
@@ -40,22 +40,16 @@ impl<'a> DecisionContext<'a> {
     fn credit_reserved_in(&self, policy: PolicyId, balance: &Account, is_counted: fn(&AccountBook) -> bool) -> u64 {
         let Some(row) = self.table.row(policy) else { return 0 };
         let clock = self.account_clock();
-        let terms = TermsSource { row, overrides: self.overrides, level: self.level, after: None };
         let is_source = |book: &&AccountBook| book.reserves_in(self.level) == Some(balance.book_number());
         let sources = row.books.kept(self.now).filter(is_source).filter(|book| is_counted(book));
         let amounts = sources.filter_map(|source| {
             let (mut allowance, book) = self.sibling(policy, balance, source.number)?;
-            self.inherit_keys(policy, &mut allowance, book);
-            terms.update(&mut allowance, book, clock);
+            self.update_terms(policy, &mut allowance, book)?;
             Some(match book.overflow_removed_by() {
                 Some(revision) => allowance.credit_reserved_before(revision, clock),
                 None => allowance.reserved_credit(clock),
             })
         });
         amounts.fold(0, u64::saturating_add)
-    }
-
-    fn account_with_book(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
-        Account::read(id, &self.counters.get(id, policy)?, &self.table.row(policy)?.books, self.account_clock())
     }
 }
