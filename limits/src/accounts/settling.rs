@@ -97,8 +97,7 @@ impl Draws {
     }
 }
 
-/// The balance that pays for the excess of one of the `charges` of a reservation. None does if the reservation is older than the
-/// overflow and has charged that balance itself.
+/// The balance that pays for the excess of one of the `charges` of a reservation.
 fn payer(
     state: &ReplicatedState,
     charges: &[ReservedCharge],
@@ -107,7 +106,8 @@ fn payer(
 ) -> Option<Account> {
     let book = allowance.book().payer_of_reservation(charge.revision)?;
     let (balance, _) = sibling(state, charge.policy, allowance.account(), book)?;
-    charges.iter().all(|other| other.counter != balance.id).then_some(balance)
+    let pays = state.level.draws_for_earlier_reservations() || charges.iter().all(|other| other.counter != balance.id);
+    pays.then_some(balance)
 }
 
 /// `None` unless the charge was made on an account.
@@ -197,26 +197,44 @@ pub(crate) fn settle(
     let address = address_of(charge)?;
     let clock = state.account_clock();
     let mut draft = under_present_plan(state, address, clock)?;
-    let mut free_credit = 0;
-    if let Difference::More(_) = difference
-        && let Some(balance) = payer(state, charges, charge, &draft)
-    {
-        let reserved_credit = if state.level.keeps_credit_reserved() {
-            reserved_of(state, charge.policy, &balance)
-        } else {
-            draft.book().payer().map_or(0, |_| draft.account().reserved_credit(clock))
-        };
-        free_credit = balance.newest().left().saturating_sub_unsigned(reserved_credit).max(0).unsigned_abs();
-    }
+    let (amount, free_credit) = match difference {
+        Difference::More(amount) => (amount, free_credit(state, charges, charge, &draft, amount)),
+        Difference::Less(amount) => (amount, 0),
+    };
     let mut result = draft.edit_as_step(address.period, |period| period.settle(charge.stint(), difference))?;
     let context = state.decision_context(state.now);
-    if let Difference::More(amount) = difference
+    if let Difference::More(_) = difference
         && let reserved @ 1.. = context.credit_of_former_overflows(charge.policy, charge.counter, charge.algorithm)
     {
-        result = draft.account().newest().left().saturating_sub_unsigned(reserved).min(0).unsigned_abs().min(amount);
+        result = draft.account().newest().left().saturating_sub_unsigned(reserved).min(0).unsigned_abs();
     }
     draft.finish().commit(state);
-    Some(result.saturating_sub(free_credit))
+    Some(result.saturating_sub_signed(free_credit).min(amount))
+}
+
+/// The credit that is left for an `amount` that one of the `charges` has used beyond its reservation. It is negative only if
+/// the reservation is older than the overflow, and so takes that amount from the balance too.
+fn free_credit(
+    state: &ReplicatedState,
+    charges: &[ReservedCharge],
+    charge: &ReservedCharge,
+    allowance: &Draft<'_>,
+    amount: u64,
+) -> i64 {
+    let Some(balance) = payer(state, charges, charge, allowance) else { return 0 };
+    let reserved = if state.level.keeps_credit_reserved() {
+        reserved_of(state, charge.policy, &balance)
+    } else {
+        allowance.book().payer().map_or(0, |_| allowance.account().reserved_credit(state.account_clock()))
+    };
+    let free = balance.newest().left().saturating_sub_unsigned(reserved);
+    let position = |counter| charges.iter().position(|other| other.counter == counter);
+    match position(balance.id) {
+        None => free.max(0),
+        // The charges are settled in their order.
+        later if later > position(charge.counter) => free.saturating_sub_unsigned(amount),
+        Some(_) => free,
+    }
 }
 
 /// The same for a reservation from before its counter became an account. That counts as used, and keeps no period from

@@ -549,6 +549,12 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
+    /// A balance pays for the excess of a reservation that is older than the overflow, and has charged that balance too. Before,
+    /// the excess became overage, so requests that were admitted for credit could leave it unspent.
+    pub const fn draws_for_earlier_reservations(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
     /// A grace covers a period that has already ended only if the policy has never had `accounts`. Before, it also did once all
     /// earlier accounts had gone, so a complete statement could gain a row.
     pub const fn backdates_only_the_first_grace(self) -> bool {

@@ -319,14 +319,64 @@ fn reservation_that_a_restore_drops_draws_its_credit() {
 }
 
 #[test]
-fn reservation_that_has_charged_the_balance_does_not_draw_when_it_expires_with_a_later_one() {
-    let mut world = world(billed(vec![monthly(), credit()]));
-    world.grant("pack", ("a", "credit"), 5000);
-    world.hold(1, &tokens("a", 600));
-    world.put(with_packs());
-    assert!(world.admits(&tokens("a", 1000)));
-    world.hold(2, &tokens("a", 50));
-    assert_eq!(world.advance(80 * SECOND).split(), [1600, 0, 50, 650, 0]);
+fn reservation_that_has_charged_the_balance_draws_from_level_6_on_when_it_expires_with_a_later_one() {
+    for (level, split) in [(LATEST, [1000, 0, 650, 1250, 0]), (feature_level::INVOICES, [1600, 0, 50, 650, 0])] {
+        let mut world = world_of_level(level, billed(vec![monthly(), credit()]));
+        world.grant("pack", ("a", "credit"), 5000);
+        world.hold(1, &tokens("a", 600));
+        world.put(with_packs());
+        assert!(world.admits(&tokens("a", 1000)));
+        world.hold(2, &tokens("a", 50));
+        assert_eq!(world.advance(80 * SECOND).split(), split);
+    }
+}
+
+#[test]
+fn reservation_from_before_the_overflow_leaves_the_same_whenever_it_is_settled() {
+    for settled_before in 0..5 {
+        let mut world = world(billed(vec![monthly(), credit()]));
+        world.grant("pack", ("a", "credit"), 1500);
+        world.hold(1, &tokens("a", 600));
+        world.put(with_packs());
+        for (step, (cost, fits)) in
+            [(1301, false), (1000, true), (301, false), (300, true), (1, false)].iter().enumerate()
+        {
+            if step == settled_before {
+                world.settle_tokens(1, 600);
+            }
+            assert_eq!(world.admits(&tokens("a", *cost)), *fits, "{cost}, settled before step {settled_before}");
+        }
+        assert_eq!(world.split(), [1000, 0, 900, 1500, 0]);
+    }
+}
+
+#[test]
+fn settlement_from_before_the_overflow_overdraws_what_its_own_charge_and_its_excess_need_together() {
+    for limits in [vec![monthly(), credit()], vec![credit(), monthly()]] {
+        let mut world = world(billed(limits));
+        world.grant("pack", ("a", "credit"), 1000);
+        world.hold(1, &tokens("a", 950));
+        world.put(with_packs());
+        assert_eq!(world.settle_tokens(1, 1030).overdrawn, 60);
+        assert_eq!(world.split(), [1000, 0, 30, 1060, 0]);
+    }
+}
+
+#[test]
+fn reservation_goes_with_its_retired_allowance_and_the_statement_says_so() {
+    let keeping = |mut policy: Policy| {
+        policy.options.keep_use_ns = Some(SECOND);
+        policy
+    };
+    let mut world = world(keeping(with_packs()));
+    world.grant("pack", ("a", "credit"), 300);
+    world.advance(58 * SECOND).hold(1, &tokens("a", 1100));
+    world.put(keeping(billed(vec![credit()])));
+    assert_eq!(world.advance(2 * SECOND).open("a"), [(0, 100)]);
+    assert_eq!(world.advance(2 * SECOND).open("a"), [(0, 0)]);
+    world.settle_tokens(1, 1100);
+    assert_eq!(world.open("a"), [(0, 0)]);
+    assert_eq!(world.advance_to("2027-04-01T00:00:00Z").lost(MARCH), [Lost::Dropped]);
 }
 
 #[test]

@@ -104,15 +104,20 @@ fn assert_same_bills(what: &str, draw: fn(&mut Generator) -> [Vec<Step>; 2], is_
     println!("figure: {histories} histories of {what} without a difference");
 }
 
-/// Some reservations are released, and some expire. The month may end between any two steps.
+/// Some reservations are released, some expire, and some are older than the overflow. The month may end between any two steps.
 fn settlements(generator: &mut Generator) -> [Vec<Step>; 2] {
     let request = |generator: &mut Generator| request_of(CLIENTS[0], PLANS[0], generator.hits().cast_signed());
     let change = AccountChange::Grant(generator.one_of(&[0, 0, 20, -5]));
     let (limit, id) = ("plan".to_owned(), "1".to_owned());
     let grant = Adjusting { policy: named("p"), client: client(), limit, change, id, note: None, time: None };
-    let mut start = vec![Step::Apply(price_list(generator, Period::Month, 0)), Step::Adjust(grant)];
+    let policy = price_list(generator, Period::Month, 0);
+    let mut without_overflow = policy.clone();
+    without_overflow.options.accounts = Some(AccountOptions::default());
+    let first_with_overflow = generator.one_of(&[0, 0, 2, 4]);
+    let mut start = vec![Step::Apply(without_overflow), Step::Adjust(grant)];
     let mut ends = vec![Step::Wait(150 * SECOND), Step::Restart];
     for name in 0..6 {
+        start.extend((name == first_with_overflow).then(|| Step::Apply(policy.clone())));
         start.extend(generator.happens(30).then(|| Step::Check(request(generator))));
         let (request, ttl_ns) = (request(generator), 600 * SECOND);
         start.push(Step::Reserve { name, request, ttl_ns, owner: None, has_id: false, partial: false });

@@ -97,10 +97,10 @@ impl Accounts {
         self.reservations.values().flatten().filter(is_counted).map(Part::charged).sum()
     }
 
-    /// The balance that pays for the excess of one of the `parts` of a reservation. None does that has a part of its own.
-    fn payer(&self, model: &Model, part: &Part, parts: &[Part]) -> Option<CounterId> {
+    /// The balance that pays for the excess of a part, even if the reservation has another part in that balance.
+    fn payer(&self, model: &Model, part: &Part) -> Option<CounterId> {
         let account = self.account(part.counter).filter(|_| !self.listing.lacks(part.counter))?;
-        self.balance(model, &account.client, part.payer?).filter(|id| parts.iter().all(|it| it.counter != *id))
+        self.balance(model, &account.client, part.payer?)
     }
 
     pub(super) fn settle(
@@ -125,10 +125,12 @@ impl Accounts {
             (ReservationCommand::SettleCosts { reservation, hits, costs }, _) => (*reservation, *hits, costs),
             _ => return Ok(()),
         };
-        let parts = self.reservations.get(&id).cloned().unwrap_or_default();
+        let mut parts = self.reservations.get(&id).cloned().unwrap_or_default();
+        // A balance pays for its own part before it pays for an excess.
+        parts.sort_by_key(|part| part.book.period.is_some());
         for part in &parts {
             let used = part.unit.as_ref().map_or(hits, |unit| costs.get(unit)).unwrap_or(part.amount);
-            let Some(least) = self.settle_part(model, id, (part, self.payer(model, part, &parts)), used)? else {
+            let Some(least) = self.settle_part(model, id, (part, self.payer(model, part)), used)? else {
                 continue;
             };
             let said = match (outcome, &part.unit) {
@@ -208,7 +210,7 @@ impl Accounts {
         };
         if used > part.charged() {
             let serial = self.enter(model, id, None)?;
-            let payer = self.payer(model, part, &[]);
+            let payer = self.payer(model, part);
             self.spend(model, id, serial, payer, Usage::Charge(used - part.charged()));
         } else if let Some(open) = account.open().filter(|open| open.is_inherited) {
             let refund = (part.charged() - used).min(open.amounts.used);
@@ -260,7 +262,7 @@ impl Accounts {
                 continue;
             }
             for (part, serial) in parts.iter().filter_map(|part| Some((part, part.serial?))) {
-                ended.entry((self.payer(model, part, &parts), part.counter, serial)).or_default().push(id);
+                ended.entry((self.payer(model, part), part.counter, serial)).or_default().push(id);
             }
         }
         // Those without a payer come first, because they are older than the overflow.
