@@ -38,8 +38,8 @@ OTHERS_LIMIT = 1000
 OTHERS_ON_EACH_SIDE = 3
 
 
-class NotCombined(Exception):
-    """The checks of a step did not travel in one combined request, so the step did not test what it is for."""
+class Disturbed(Exception):
+    """The driver has lost the CPU at a moment that keeps a step from testing what it is for."""
 
 
 class Run:
@@ -112,7 +112,7 @@ class Run:
             first = len(self._relay.exchanges)
             call = self._call(step)
             result = await self._driver.start([call])[0]
-            self._count(result)
+            self._note(result)
             if "expect" in step:
                 self._verify(step["expect"], result)
             was_sent = any(exchange.bodies for exchange in self._relay.exchanges[first:])
@@ -259,7 +259,7 @@ class Run:
         if how == "combined" and arrived():
             request = arrived()[0]
             if not request.is_combined or len(request.bodies) + sum(map(was_rejected_locally, own)) < len(own):
-                raise NotCombined
+                raise Disturbed("the library did not combine the checks")
         return own
 
     async def _verify_others(self) -> None:
@@ -271,12 +271,14 @@ class Run:
 
     def _conclude(self, step: Json, name: str | None, result: Json) -> None:
         self.results.append(result)
-        self._count(result)
+        self._note(result)
         if name:
             self._variables[name] = {**self._variables.get(name, {}), **result.get("ok", {}), **result.get("error", {})}
         self._verify(step.get("expect", {}), result)
 
-    def _count(self, result: Json) -> None:
+    def _note(self, result: Json) -> None:
+        if result.get("stalled"):
+            raise Disturbed("the library denied a call because its process was stalled")
         decision = result.get("ok", {})
         self._variables["open"] += bool(decision.get("admitted") and decision.get("unavailable"))
 

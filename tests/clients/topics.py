@@ -10,12 +10,12 @@ import yaml
 from drivers import COMMANDS, Driver, Json, run_driver
 from expectations import comparable
 from nodes import Nodes
-from steps import NotCombined, Run
+from steps import Disturbed, Run
 
 CASE_SECONDS_MAX = 150
 """Ends a case that hangs."""
 RUNS_MAX = 20
-"""How often a case begins before the runner concludes that a library does not combine."""
+"""How often a case begins before the runner concludes that the library is wrong, and not the machine busy."""
 CONCURRENT_CASES_MAX = 4
 """For each library. Cases that share a fault, or that mostly wait, all run concurrently."""
 
@@ -113,15 +113,14 @@ class TopicRun:
             self._arrive(trial)
             await self._has_happened.wait()
 
-        # A library sends what it has collected after 5 ms, so a driver that loses the CPU can split a step's checks.
-        # Only that starts a case again, with a new key. A wrong result fails it in any run.
+        # A disturbed case starts again with a new key. A wrong result fails it in any run.
         for _ in range(RUNS_MAX):
             run = Run(trial.case, how, driver, self._nodes, await_fault)
             try:
                 await run.take_steps()
                 return run.results
-            except NotCombined as error:
+            except Disturbed as error:
                 last = error
             finally:
                 await run.close()
-        raise AssertionError(f"the library did not combine the checks in any of {RUNS_MAX} runs") from last
+        raise AssertionError(f"all {RUNS_MAX} runs were disturbed") from last

@@ -19,6 +19,17 @@ const logger = {
   info() {},
 };
 
+/** The library denies a call that times out while the event loop is blocked for this long. */
+const STALL_MS = 50;
+const TICK_MS = 5;
+let tickedAt = performance.now();
+let stalledAt = -Infinity;
+setInterval(() => {
+  const now = performance.now();
+  if (now - tickedAt >= STALL_MS) stalledAt = now;
+  tickedAt = now;
+}, TICK_MS).unref();
+
 const seconds = (date) => date && date.getTime() / 1000;
 const date = (text) => text && new Date(text);
 const period = (it) => ({ ...it, start: seconds(it.start), end: seconds(it.end) });
@@ -26,6 +37,7 @@ const decision = ({ limits, retryAfterSeconds, error, ...rest }) => ({
   ...rest,
   remainingTokens: quorate.remainingIn({ limits }, "tokens"),
   errorCode: error?.code,
+  overloaded: error?.message.includes("this process is too busy"),
   limits: limits.map((limit) => ({ ...limit, resetAt: seconds(limit.resetAt) })),
   retryAfter: retryAfterSeconds,
 });
@@ -139,12 +151,14 @@ function describe(error) {
 }
 
 async function run({ n, op, ...fields }) {
+  const startedAt = performance.now();
   let result;
   try {
     result = { ok: await operations[op](fields, n) };
   } catch (error) {
     result = { error: { ...describe(error), code: error.code, message: error.message.toWellFormed() } };
   }
+  if ((result.ok ?? result.error?.decision)?.overloaded && stalledAt > startedAt) result.stalled = true;
   process.stdout.write(`${JSON.stringify({ n, ...result })}\n`);
 }
 
