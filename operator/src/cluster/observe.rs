@@ -33,7 +33,7 @@ pub struct Observation {
     /// The claims that the cluster's labels select.
     pub claims: Vec<PersistentVolumeClaim>,
     pub machines: Machines,
-    /// See [`is_class_missing`].
+    /// See the function `is_class_missing`.
     pub is_class_missing: bool,
     pub bootstrap_record: Option<ConfigMap>,
     /// The metadata of the cluster's existing objects, by kind.

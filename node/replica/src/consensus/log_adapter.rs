@@ -161,7 +161,7 @@ impl<P: Platform> RaftLogReader<Types<P>> for LogAdapter<P> {
     }
 
     /// openraft collects this whole stream before it applies the first entry, and a follower's backlog can have hundreds of
-    /// megabytes. So all proposals after the first [`APPEND_BYTES`] are [left in the log](Proposal::LEFT_IN_LOG).
+    /// megabytes. So all proposals after the first `APPEND_BYTES` are left in the log (`Proposal::LEFT_IN_LOG`).
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
