@@ -7,7 +7,7 @@ use super::announcing::announce;
 use super::credit::draw;
 use super::debt::divide_debt_with;
 use super::draft::{Draft, PeriodAddress};
-use super::siblings::{reserved_of, sibling};
+use super::siblings::{reserved_of, sibling, source_of};
 use super::unused::remove_unused;
 use super::{load, update_terms};
 use crate::base::time::ClusterTime;
@@ -58,10 +58,23 @@ impl ReservationEnd {
                 divide_debt_with(state, address.policy, balance, |period| self.draws.0.contains_key(&period));
             }
         }
+        // A reservation that is older than the overflow has charged the balance itself, which leaves less credit for the draws.
+        for &address in &self.periods {
+            if pays_for_an_overflow(state, address) {
+                divide_debt_with(state, address.policy, address.account, |period| self.draws.0.contains_key(&period));
+            }
+        }
         for &address in &self.periods {
             announce(state, address);
         }
     }
+}
+
+fn pays_for_an_overflow(state: &ReplicatedState, address: PeriodAddress) -> bool {
+    let mut books = state.table.row(address.policy).into_iter().flat_map(|row| row.books.all());
+    books.any(|book| book.payer().is_some())
+        && load(state, address.policy, address.account)
+            .is_some_and(|(_, book)| source_of(state, address.policy, book).is_some())
 }
 
 fn has_ended(state: &ReplicatedState, address: PeriodAddress) -> bool {

@@ -1,7 +1,7 @@
 //! The part of what a period has drawn for which its balance had no credit.
 
 use super::former_plans::shop_at_level;
-use super::overflow::with_credit;
+use super::overflow::{with_credit, with_packs};
 use super::*;
 
 fn overdrawn(period: AccountPeriod) -> Option<u64> {
@@ -40,4 +40,23 @@ fn draw_from_level_5_gets_its_part_when_the_balance_next_changes() {
     assert_eq!(overdrawn(world.row()), None);
     assert!(world.admits(&report("a", 1)));
     assert_eq!(overdrawn(world.row()), Some(101));
+}
+
+#[test]
+fn reservation_from_before_the_overflow_leaves_the_same_debt_whenever_it_ends() {
+    for (settles_first, settles_last) in [(true, false), (false, true), (false, false)] {
+        let mut world = world(billed(vec![monthly(), credit()]));
+        world.grant("pack", ("a", "credit"), 700);
+        world.advance_to("2027-03-31T23:59:58Z").hold(1, &tokens("a", 600));
+        world.put(with_packs());
+        if settles_first {
+            world.settle_tokens(1, 600);
+        }
+        assert!(world.advance_to("2027-04-01T00:00:01Z").admits(&report("a", 1500)));
+        if settles_last {
+            world.settle_tokens(1, 600);
+        }
+        assert_eq!(world.advance(80 * SECOND).split(), [1000, 0, 500, 1100, 0]);
+        assert_eq!(overdrawn(world.row()), Some(400), "settled first: {settles_first}, last: {settles_last}");
+    }
 }

@@ -91,6 +91,22 @@ impl Accounts {
         }
     }
 
+    /// Like [`Self::spend`], when reservations end. Credit that they take directly no longer covers what an allowance has drawn.
+    pub(super) fn spend_reserved(
+        &mut self,
+        model: &Model,
+        id: CounterId,
+        serial: u64,
+        payer: Option<CounterId>,
+        usage: Usage,
+    ) {
+        self.spend(model, id, serial, payer, usage);
+        let Some(account) = self.account(id) else { return };
+        if model.books.values().any(|life| life.target() == Some(model.books[&account.book].number)) {
+            self.assign_debt(model, id);
+        }
+    }
+
     /// The debt of a balance belongs to the periods that have drawn from it last. A final period keeps its part.
     pub(super) fn assign_debt(&mut self, model: &Model, id: CounterId) {
         let balance = &self.all[&id];

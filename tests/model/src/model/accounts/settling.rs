@@ -173,7 +173,7 @@ impl Accounts {
         let without_credit = period.amounts.after(Entry::Spend(Usage::Settle(id, after), None));
         let beyond = (without_credit.left() - reserved).min(0).unsigned_abs();
         let overdrawn = beyond.min(after.saturating_sub(before)).saturating_sub(credit).div_ceil(part.times);
-        self.spend(model, part.counter, serial, payer, Usage::Settle(id, after));
+        self.spend_reserved(model, part.counter, serial, payer, Usage::Settle(id, after));
         self.reservations.entry(id).and_modify(|parts| parts.retain(|it| it.counter != part.counter));
         self.ended_in.push((part.counter, serial));
         Ok(Some(Settled { charged: used, refunded: before.saturating_sub(after) / part.times, overdrawn }))
@@ -278,7 +278,7 @@ impl Accounts {
             }
             // A retired balance may go with what has just ended.
             let payer = payer.filter(|payer| !self.all[payer].has_faded(model));
-            self.spend(model, counter, serial, payer, Usage::Keep(ids));
+            self.spend_reserved(model, counter, serial, payer, Usage::Keep(ids));
             self.ended_in.extend((!is_released).then_some((counter, serial)));
         }
         Ok(changes)
