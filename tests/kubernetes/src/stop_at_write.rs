@@ -155,20 +155,21 @@ fn name(method: &Method, path: &str, body: &[u8]) -> Option<String> {
             let words: Vec<_> = words.into_iter().filter(|word| !word.is_empty()).collect();
             (!words.is_empty()).then(|| format!("status {name}: {}", words.join(" ")))
         }
-        // Keys lie in the operator's namespace, so their names begin with the cluster's, which differs in each run.
-        (&Method::DELETE, ["secrets", name]) => {
-            Some(format!("delete secrets {}", name.split_once('.').map_or(*name, |(_, rest)| rest)))
-        }
         (&Method::POST, [_, name, "eviction"]) => Some(format!("evict {name}")),
-        (&Method::POST, [kind]) => Some(format!("create {kind} {named}")),
-        (&Method::DELETE, [kind, name]) => Some(format!("delete {kind} {name}")),
+        (&Method::POST, [kind]) => Some(format!("create {kind} {}", without_namespace(named))),
+        (&Method::DELETE, [kind, name]) => Some(format!("delete {kind} {}", without_namespace(name))),
         (_, ["statefulsets", name]) => Some(format!("apply statefulsets {name} of {}", body["spec"]["replicas"])),
         (_, ["poddisruptionbudgets", name]) => {
             Some(format!("apply poddisruptionbudgets {name} of {}", body["spec"]["minAvailable"]))
         }
-        (_, [kind, name]) => Some(format!("apply {kind} {name}")),
+        (_, [kind, name]) => Some(format!("apply {kind} {}", without_namespace(name))),
         _ => None,
     }
+}
+
+/// Keys lie in the operator's namespace, so their names begin with the cluster's namespace, which differs in each run.
+fn without_namespace(name: &str) -> &str {
+    name.split_once('.').map_or(name, |(_, rest)| rest)
 }
 
 #[cfg(test)]
@@ -188,6 +189,8 @@ mod tests {
         assert_eq!(named(&Method::PATCH, "statefulsets/edge", &set), some("apply statefulsets edge of 3"));
         assert_eq!(named(&Method::POST, "pods/edge-1/eviction", &json!({})), some("evict edge-1"));
         assert_eq!(named(&Method::DELETE, "secrets/shop.edge.keys", &json!({})), some("delete secrets edge.keys"));
+        let keys = json!({"metadata": {"name": "shop.edge.keys"}});
+        assert_eq!(named(&Method::POST, "secrets", &keys), some("create secrets edge.keys"));
         let bootstrap = json!({"metadata": {"name": "edge-founding"}});
         assert_eq!(named(&Method::POST, "configmaps", &bootstrap), some("create configmaps edge-founding"));
         let operation = json!({"status": {"operation": {"kind": "ScaleDown", "pod": "edge-4", "replicas": 4}}});
