@@ -7,7 +7,7 @@ mod judge;
 mod objects;
 mod remedies;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use rand::rngs::StdRng;
@@ -44,6 +44,8 @@ pub struct Step {
     pub remedy_of: Option<(Key, String)>,
     /// Whether it only adds an extension policy.
     pub adds_policy: bool,
+    /// The routes that a team's own policy with an entry targets as a whole.
+    pub routes_with_entry: BTreeSet<Key>,
 }
 
 impl fmt::Display for Step {
@@ -105,7 +107,18 @@ impl Teams {
                 Change::Delete(key) => self.objects.remove(key),
             };
         }
-        Step { changes, remedy_of, adds_policy }
+        Step { changes, remedy_of, adds_policy, routes_with_entry: self.routes_with_entry() }
+    }
+
+    fn routes_with_entry(&self) -> BTreeSet<Key> {
+        let mut routes = BTreeSet::new();
+        for ([_, team, _], policy) in &self.objects {
+            if items(&policy["spec"]["extProc"]).any(remedies::is_entry) {
+                let targets = items(&policy["spec"]["targetRefs"]).filter(|it| it["sectionName"].is_null());
+                routes.extend(targets.map(|it| key(text(&it["kind"]), team, text(&it["name"]))));
+            }
+        }
+        routes
     }
 
     fn pick<T: Copy>(&mut self, choices: &[T]) -> T {

@@ -17,7 +17,7 @@ fn named(message: &str, kind: &str) -> Key {
     key(kind, namespace, name)
 }
 
-fn is_entry(processor: &Value) -> bool {
+pub(super) fn is_entry(processor: &Value) -> bool {
     processor["backendRefs"][0]["port"] == 8081
 }
 
