@@ -559,9 +559,11 @@ test("a policy shows its calendar, its conditions and its QuotaOverrides page by
     { exempt: true, expiresAt: "2020-01-01T00:00:00Z" },
     { limits: [{ name: "daily", limit: 1 }] },
   ];
+  // The markup is on the second page, because the manual shows the first.
+  const tenantOf = (i) => (i === 11 ? "<b>21" : `t-${10 + i}`);
   const put = Array.from({ length: 12 }, (_, i) => ({
     apiVersion: "quorate.dev/v1alpha1", kind: "QuotaOverride", metadata: { name: `customer-${10 + i}` },
-    spec: { policyRef: { name: "plan" }, match: [{ key: "tenant", exact: `<b>${i}` }], ...(specs[i] ?? { exempt: true }) },
+    spec: { policyRef: { name: "plan" }, match: [{ key: "tenant", exact: tenantOf(i) }], ...(specs[i] ?? { exempt: true }) },
   }));
   const batch = { method: "POST", body: JSON.stringify({ put }) };
   await until("the overrides are written", async () => (await fetch(`http://${HOST}:21105/v1/overrides:batch`, batch)).ok);
@@ -577,7 +579,7 @@ test("a policy shows its calendar, its conditions and its QuotaOverrides page by
     "monthly: 1,000/month from day 15 in Asia/Tokyo (CalendarWindow)", "if host ends with .internal, exempt",
   ]);
   assert.deepEqual(await rowOf(page, "overrides", "customer-10"),
-    ["customer-10", "tenant is <b>0", "monthly: 5,000 from day 3", "Enforced\nuntil 2200-01-01T00:00:00Z"]);
+    ["customer-10", "tenant is t-10", "monthly: 5,000 from day 3", "Enforced\nuntil 2200-01-01T00:00:00Z"]);
   assert.match((await rowOf(page, "overrides", "customer-11"))[3], /^Expired/);
   assert.match((await rowOf(page, "overrides", "customer-12"))[3], /^LimitNotFound\n.*daily/);
   await assertAccessible(page);
@@ -589,6 +591,7 @@ test("a policy shows its calendar, its conditions and its QuotaOverrides page by
   await dialog.getByText("Page 2").waitFor();
   await refreshes(page, 1);
   assert.deepEqual(await page.locator("#overrides th").allInnerTexts(), ["customer-20", "customer-21"]);
+  assert.equal((await rowOf(page, "overrides", "customer-21"))[1], "tenant is <b>21");
   assert.ok(await dialog.getByRole("button", { name: "Next" }).isDisabled());
   await dialog.getByRole("button", { name: "Previous" }).click();
   await dialog.getByText("customer-10").waitFor();
@@ -597,8 +600,8 @@ test("a policy shows its calendar, its conditions and its QuotaOverrides page by
 
   assert.match(await explained(page, () => dialog.getByTitle("Explain this client").click()),
     /default\/plan counts address=192\.0\.2\.0\/24\. monthly: 998 of 1,000 left until \d{4}-\d\d-14T15:00:00Z/);
-  assert.match(await typed(page, "plan=pro address=192.0.2.7 tenant=<b>5"),
-    /default\/plan exempts address=\S+ \(QuotaOverride default\/customer-15: tenant is "<b>5"\)/);
+  assert.match(await typed(page, "plan=pro address=192.0.2.7 tenant=<b>21"),
+    /default\/plan exempts address=\S+ \(QuotaOverride default\/customer-21: tenant is "<b>21"\)/);
   await openDialog("default/plain");
   await refreshes(page, 1);
   assert.ok(await dialog.getByText("QuotaOverrides").isHidden());
