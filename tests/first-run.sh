@@ -13,4 +13,6 @@ tests/docker-context.sh "$context"
 # The namespace has no network from which to download.
 "$cargo" fetch --locked
 export CARGO_TARGET_DIR=$target
+# A user builds without Clippy.
+unset RUSTC_WORKSPACE_WRAPPER
 CHECKOUT=$context isolated "$tests" "$@"

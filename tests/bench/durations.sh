@@ -101,10 +101,11 @@ if uncovered=$(checks . "${covered[@]/#/:!}") && [[ -n $uncovered ]]; then
   result=1
 fi
 
-"$cargo" build --locked --release --package quorate-node --package quorate-operator
-# The tests start RATELIMITER_BIN, and tests/kubernetes/scenarios builds its images from the programs of PROFILE.
-export CHECK_DURATIONS=1 PROFILE=release RATELIMITER_BIN=$target/release/ratelimiter
-mkdir -p "$target/durations"
+# The programs of a release, so that `make dist` and these tests share one build.
+unset PROGRAMS ARCHIVES
+DIST=$target/durations release/dist --programs-only
+# The tests start RATELIMITER_BIN, and tests/kubernetes/scenarios builds its images from PROGRAMS.
+export CHECK_DURATIONS=1 PROGRAMS=$target/release RATELIMITER_BIN=$target/release/ratelimiter
 for group; do
   echo "== durations: $group"
   started=$SECONDS verdict=passed
