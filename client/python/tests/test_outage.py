@@ -8,6 +8,7 @@ import os
 import socket
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -218,6 +219,31 @@ def test_check_at_the_back_of_a_queue_is_released(
     assert NOT_SENT in queued.result(PATIENCE / 2).error
     request.answer(429, DENIED)
     assert not closed.result()
+
+
+def test_threads_at_the_back_of_a_queue_are_released_one_by_one(gate: Gate, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate._queues.TURNS_MAX", 1)
+    monkeypatch.setattr("quorate._queues.FRONT_MAX", 0)
+    monkeypatch.setattr("quorate._step_loop.STAGGER_SECONDS", 0.5)
+    with Client(gate.url, on_unavailable="allow", timeout=6 * PATIENCE) as client, ThreadPoolExecutor(4) as threads:
+        threads.submit(client.check, "closed", on_unavailable="deny")
+        request = gate.next()
+        began = time.monotonic()
+        queued = [threads.submit(client.check, "queued") for _ in range(3)]
+        (queue,) = client._transport.get()._queues._queues.values()
+        eventually(lambda: len(queue.behind) == 3)
+        outage_of(client).suspect()
+        errors = [check.result(PATIENCE).error for check in queued]
+        waited = time.monotonic() - began
+        request.answer(429, DENIED)
+    assert all(NOT_SENT in error for error in errors)
+    assert waited >= 2 * 0.5
+
+
+def test_checks_in_a_known_outage_do_not_queue_at_its_mutex(connect: Connect, gate: Gate) -> None:
+    caller = in_outage(connect, gate)
+    with outage_of(caller.client)._mutex:
+        assert NOT_SENT in caller.check("a").result(PATIENCE / 2).error
 
 
 def test_paused_process_starts_its_suspicion_again(connect: Connect, gate: Gate) -> None:

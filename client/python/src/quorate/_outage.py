@@ -95,7 +95,7 @@ class Outage:
         if self._state.phase == "normal":
             # The call may have waited for quota for so long that the client would count as idle.
             self._state.step("call", _now_ms())
-        self._handle("failure")
+            self._handle("failure")
 
     def end(self) -> None:
         """Notes that the nodes work."""
@@ -112,16 +112,18 @@ class Outage:
     def seconds_until_known(self) -> float:
         """Returns for how long a call may sleep before it asks again. 0 if the outage is known."""
         state = self._state
+        # Without the mutex: hundreds of threads ask at once, and the timer would queue behind them for seconds.
         while self._is_suspected():
-            with self._mutex:
-                now = _now_ms()
-                if state.admits(now):
-                    return 0.0
-                if not self._is_suspected() or state.was_suspended(now):
-                    break
-                left_ms = max(state.since + state.known_after_ms, state.tick_at) - now
+            now = _now_ms()
+            # This comes first, because a tick withdraws the phase "known" before it ends a suspension.
+            if state.was_suspended(now):
+                break
+            if state.admits(now):
+                return 0.0
+            left_ms = max(state.since + state.known_after_ms, state.tick_at) - now
             if left_ms > 0:
-                return left_ms / 1000
+                # A suspicion that is just beginning has no tick yet.
+                return min(left_ms, state.known_after_ms) / 1000
             # The deciding tick is due, and the timer's thread may be waiting for the interpreter.
             self._handle("tick")
         return state.known_after_ms / 1000

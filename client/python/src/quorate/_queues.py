@@ -67,6 +67,8 @@ class Ticket:
         """Where the call has sent its latest request."""
         self.came_behind = False
         """If so, the first `wake` says that it has moved up, and the second that it is served."""
+        self.sleepers_ahead = 0
+        """How many calls were in `Queue.behind` when this one joined them."""
         self._came_at = time.monotonic()
 
     def sleep(self) -> float:
@@ -112,6 +114,7 @@ class Queues:
             # In a line, each caller chooses how long it waits.
             elif len(queue.waiting) >= FRONT_MAX and isinstance(ticket.step, Turn):
                 ticket.came_behind = True
+                ticket.sleepers_ahead = len(queue.behind)
                 queue.behind[ticket] = None
             else:
                 queue.waiting[ticket] = None
