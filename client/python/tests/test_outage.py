@@ -18,6 +18,7 @@ import pytest
 from quorate import AsyncClient, Client, Denied, RequestRejected, Unavailable, _outage, _outage_state
 from quorate._combiner import Combiner
 from quorate._outage import Outage
+from quorate._transport import ThreadSignal
 
 from .cluster import Cluster, free_port
 from .either_client import Connect, EitherClient, also_in_trio
@@ -225,13 +226,20 @@ def test_threads_at_the_back_of_a_queue_are_released_one_by_one(gate: Gate, monk
     monkeypatch.setattr("quorate._queues.TURNS_MAX", 1)
     monkeypatch.setattr("quorate._queues.FRONT_MAX", 0)
     monkeypatch.setattr("quorate._step_loop.STAGGER_SECONDS", 0.5)
+    sleeping: set[ThreadSignal] = set()
+    wait = ThreadSignal.wait
+
+    async def note_wait(signal: ThreadSignal, seconds: float) -> None:
+        sleeping.add(signal)
+        await wait(signal, seconds)
+
     with Client(gate.url, on_unavailable="allow", timeout=6 * PATIENCE) as client, ThreadPoolExecutor(4) as threads:
         threads.submit(client.check, "closed", on_unavailable="deny")
         request = gate.next()
+        monkeypatch.setattr(ThreadSignal, "wait", note_wait)
         began = time.monotonic()
         queued = [threads.submit(client.check, "queued") for _ in range(3)]
-        (queue,) = client._transport.get()._queues._queues.values()
-        eventually(lambda: len(queue.behind) == 3)
+        eventually(lambda: len(sleeping) == 3)
         outage_of(client).suspect()
         errors = [check.result(PATIENCE).error for check in queued]
         waited = time.monotonic() - began

@@ -92,7 +92,8 @@ class Outage:
 
     def suspect(self) -> None:
         """Begins a suspicion, unless there is one."""
-        if self._state.phase == "normal":
+        # A `KeyboardInterrupt` may have left a suspicion without a tick.
+        if self._state.phase == "normal" or self._state.tick_at == math.inf:
             # The call may have waited for quota for so long that the client would count as idle.
             self._state.step("call", _now_ms())
             self._handle("failure")

@@ -22,6 +22,8 @@ LATE_SHARE = 0.15
 """A call that wakes too late by this share of its patience shows that the process or its event loop has stalled."""
 STAGGER_SECONDS = 0.0005
 """An outage releases sleeping threads this far apart. A thousand that wake together stall the interpreter."""
+STAGGER_SECONDS_MAX = 1.25
+"""Less than `KNOWN_BEFORE_TIMEOUT_MS`, so that the release comes before the timeout."""
 BUSY = Failure("this client is too busy; make fewer calls at the same time", may_have_arrived=False, is_overload=True)
 RELEASED = Failure("no node has decided for several seconds; check the URLs and the nodes", may_have_arrived=False)
 
@@ -88,9 +90,10 @@ async def _queue(step: Turn | Line, queues: Queues, places: Places, patience: Pa
     woken = patience.io.signal()
     ticket = places.join(step, woken.set)
     if ticket.came_behind:
-        stagger = ticket.sleepers_ahead * STAGGER_SECONDS if patience.io.is_blocking else 0.0
+        stagger = min(ticket.sleepers_ahead * STAGGER_SECONDS, STAGGER_SECONDS_MAX) if patience.io.is_blocking else 0.0
         while not woken.is_set():
-            await woken.wait(min(patience.seconds_left() + stagger, SLEEP_MAX))
+            if left := patience.seconds_left():
+                await woken.wait(min(left + stagger, SLEEP_MAX))
             if patience.is_over():
                 return RELEASED
         woken = patience.io.signal()
