@@ -102,7 +102,17 @@ print(importlib.metadata.version("quorate-client"), decision.admitted, decision.
     "http://127.0.0.1:${ports[0]}" "$1")" "$version True 9"
 }
 
-python_client_from_the_wheel_gets_a_decision() { python_decision from-wheel .whl; }
+python_client_from_the_wheel_gets_a_decision() {
+  python_decision from-wheel .whl
+  # Python searches the disk again for a missing module, at each import. Only a plain installation shows what is missing.
+  same "$(no_proxy=127.0.0.1 from-wheel/bin/python -c 'import asyncio, quorate, sys
+async def main():
+    async with quorate.AsyncClient(sys.argv[1], on_unavailable="raise") as client:
+        await client.check("from-wheel")
+        sys.addaudithook(lambda event, values: event == "import" and print("imports", values[0]))
+        print((await client.check("from-wheel")).remaining, flush=True)
+asyncio.run(main())' "http://127.0.0.1:${ports[0]}")" 7
+}
 
 python_client_from_a_git_url_gets_a_decision() { python_decision from-git subdirectory=; }
 

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import gc
+
+import httpx
 import pytest
 
 from quorate import Client, RequestRejected, Unavailable
+
+from .cluster import Cluster
+from .either_client import Connect
 
 
 def test_choice_of_a_check_replaces_that_of_its_client() -> None:
@@ -37,3 +43,19 @@ def test_largest_valid_check_is_sent(client: Client) -> None:
     texts = [str(i).ljust(256, "\x01") for i in range(16)]
     decision = client.check([{text: text for text in texts}] * 16, domain="test")
     assert (decision.admitted, decision.is_unavailable) == (True, False)
+
+
+def test_checks_leave_no_responses_for_the_garbage_collector(connect: Connect, cluster: Cluster, name: str) -> None:
+    def count_responses() -> int:
+        return sum(type(each) is httpx.Response for each in gc.get_objects())
+
+    caller = connect(cluster.urls, on_unavailable="raise")
+    gc.disable()
+    try:
+        before = count_responses()
+        for _ in range(20):
+            caller.check(name).result()
+        # The latest check may not have returned from all of its frames.
+        assert count_responses() - before <= 1
+    finally:
+        gc.enable()

@@ -104,6 +104,8 @@ class Exchange:
     def reply(self, response: httpx.Response) -> Reply:
         """Returns the complete answer."""
         self._options.nodes.note_heard(self._step.node)
+        # httpx's stream refers back to its response. Such cycles would make the garbage collector pause the process.
+        response.stream = httpx.ByteStream(b"")
         headers = {name.lower(): value for name, value in response.headers.items()}
         return Reply(self._step, response.status_code, headers, bytes(self._content))
 
