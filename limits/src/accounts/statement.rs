@@ -110,10 +110,25 @@ impl Statement<'_> {
         })
     }
 
-    /// Whether a step back of the date has left ends in the span ahead again, or has returned into its grace when that was over.
-    fn is_reopened_by(&self, rewind: EndRange, clock: AccountClock<'_>) -> bool {
-        rewind.meets(self.ends)
-            || (self.is_in_grace(rewind.first.saturating_sub(1), clock) && !self.is_in_grace(rewind.last, clock))
+    /// Whether a step back of the date has returned into the span's grace when that was over.
+    fn regains_grace(&self, rewind: EndRange, clock: AccountClock<'_>) -> bool {
+        self.is_in_grace(rewind.first.saturating_sub(1), clock) && !self.is_in_grace(rewind.last, clock)
+    }
+
+    /// Whether the span may have the end of a book's period that was running at `range.last`: at a restore, or when the date was
+    /// set back.
+    fn has_running(&self, range: EndRange, book: &AccountBook, statements: &Statements) -> bool {
+        let Some(calendar) = &book.calendar else { return false };
+        let is_varied = statements.varied_calendars.contains(&self.policy);
+        let end_after = |date| calendar.bounds(Date::from_seconds(date)).end;
+        let period_later = range.last.saturating_add(calendar.period.longest_seconds());
+        let last = end_after(range.last).max(if is_varied { period_later } else { 0 });
+        let ends = EndRange { last: last.min(book.closes_at().unwrap_or(last)), ..range }.common(self.ends);
+        // A period that follows one of another calendar can be some hours longer. Below feature level 6, only its end shows an edit.
+        let longer = EndRange::between(range.last, calendar.period.last_end_like(period_later)).common(self.ends);
+        may_end_in(calendar.period, ends)
+            || book.closings().any(|closing| ends.contains(closing.date))
+            || statements.recorded_ends(self.policy, book, longer).any(|end| is_varied || end_after(end - 1) != end)
     }
 
     /// A verdict in which nothing is pending.
@@ -126,15 +141,14 @@ impl Statement<'_> {
         if losses.is_empty() && self.books().next().is_some() && self.calendar_books().next().is_none() {
             return verdict;
         }
-        let is_varied = statements.varied_calendars.contains(&self.policy);
-        let is_restored = |restore: EndRange| {
-            restore.meets(ends) || self.calendar_books().any(|book| has_running(self.ends, restore, book, is_varied))
+        let is_affected = |range: EndRange| {
+            range.meets(ends) || self.calendar_books().any(|book| self.has_running(range, book, statements))
         };
-        let is_set_back = statements.rewinds().any(|rewind| self.is_reopened_by(rewind, clock));
+        let is_set_back = statements.rewinds().any(|rewind| is_affected(rewind) || self.regains_grace(rewind, clock));
         let deleted = statements.deleted_of(&self.row.policy.name, self.name, self.keys);
         verdict.add_loss(Lost::Dropped, &losses, |it| it.has_dropped(ends));
         verdict.add_loss(Lost::Deleted, deleted.as_ref().unwrap_or(&losses), |it| it.deleted.meet(ends));
-        verdict.lost.extend(statements.restores().any(is_restored).then_some(Lost::Restored));
+        verdict.lost.extend(statements.restores().any(is_affected).then_some(Lost::Restored));
         verdict.lost.extend(is_set_back.then_some(Lost::DateSetBack));
         verdict.add_loss(Lost::Unnamed, &losses, |it| it.has_unnamed(ends));
         verdict
@@ -160,17 +174,6 @@ impl Statement<'_> {
         });
         losses.collect()
     }
-}
-
-/// Whether a span may have the end of a book's period that was running at a restore.
-fn has_running(span: EndRange, restore: EndRange, book: &AccountBook, is_varied: bool) -> bool {
-    let Some(calendar) = &book.calendar else { return false };
-    let mut last = calendar.bounds(Date::from_seconds(restore.last)).end;
-    if is_varied {
-        last = last.max(restore.last.saturating_add(calendar.period.longest_seconds()));
-    }
-    let ends = EndRange { last: last.min(book.closes_at().unwrap_or(last)), ..restore }.common(span);
-    may_end_in(calendar.period, ends) || book.closings().any(|closing| ends.contains(closing.date))
 }
 
 /// The step of a commit for an account whose newest period has begun, or has got another end.

@@ -561,6 +561,12 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
+    /// A restore marks the statements of all periods that are running. Before, it could miss one after an edit of the calendar, or
+    /// while the date was behind a period's start.
+    pub const fn marks_all_running_periods(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
     /// Snapshots have version 6.
     pub const fn has_snapshot_version_6(self) -> bool {
         self.0 >= EVERYDAY

@@ -35,7 +35,10 @@ impl StateMachine {
                 self.note_date_change(before, after);
             }
             if self.state.statements.has_undated_restore() {
-                Arc::make_mut(&mut self.state.statements).date_restore(offset_ns.and(after));
+                let clock = self.state.account_clock();
+                let date =
+                    if clock.level.marks_all_running_periods() { clock.reached() } else { clock.today.seconds() };
+                Arc::make_mut(&mut self.state.statements).date_restore(offset_ns.map(|_| date));
             }
             self.expire_overrides(before);
         }

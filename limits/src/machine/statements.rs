@@ -109,6 +109,10 @@ fn follow_books(state: &ReplicatedState, statements: &mut Statements, policy: Po
     for surveyed in SurveyedBook::all_of(policy, row) {
         let book = surveyed.book;
         surveyed.precede_change(stays(book), state, statements);
+        let is_edited = find_book(&state.table, policy, book).is_some_and(|after| after.calendar != book.calendar);
+        if is_edited && state.level.marks_all_running_periods() {
+            statements.varied_calendars.insert(policy);
+        }
         if let Some(closed) = book.closings().map(|closing| closing.date).filter(|date| *date <= clock.peak()).max()
             && !stays(book)
             && state.table.row(policy).is_some()

@@ -22,7 +22,6 @@ pub(crate) use self::losses::{EndRanges, LimitLosses, Losses};
 use self::period_ends::PeriodEnds;
 pub(crate) use self::survey::{CounterSurvey, SurveyJob, SurveyKey, SurveyTask, SurveyVisit};
 pub(crate) use self::unsettled::{ReservedPeriod, UnsettledPeriods};
-use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
@@ -48,7 +47,7 @@ pub(crate) struct Statements {
     date_jump: Option<DateJump>,
     /// The date in seconds at which a policy lost its field `accounts`, until it has it again or is gone.
     pub accounts_removed: BTreeMap<PolicyId, u64>,
-    /// The policies in which an override has given a limit another calendar. Its periods outlast the override.
+    /// The policies in which an override or an edit has given a limit another calendar. Periods outlast their calendar.
     pub varied_calendars: BTreeSet<PolicyId>,
     pub survey: CounterSurvey,
     /// Snapshots have it from version 6, behind the rest.
@@ -126,6 +125,11 @@ impl Statements {
             own().chain(closings.map(|closing| closing.date)).chain(moved).filter(|end| span.contains(*end)).min()
         };
         unsettled.of_book(policy, book).filter_map(first_of).min()
+    }
+
+    /// The ends in a range that the periods of a book's accounts have.
+    pub fn recorded_ends(&self, policy: PolicyId, book: &AccountBook, range: EndRange) -> impl Iterator<Item = u64> {
+        self.ends.get(&(policy, book.number)).into_iter().flat_map(move |ends| ends.within(range))
     }
 
     /// Whether the periods of a book's accounts are still unknown, after the feature level was raised.
@@ -254,10 +258,10 @@ impl Statements {
         self.undated_restore.is_some()
     }
 
-    /// Lets the latest restore end at the first date of the new cluster, if its clocks agree on one.
-    pub fn date_restore(&mut self, today: Option<Date>) {
+    /// Lets the latest restore end at the first date of the new cluster in seconds, if its clocks agree on one.
+    pub fn date_restore(&mut self, date: Option<u64>) {
         if let Some(ends) = self.undated_restore.take() {
-            self.restores.add(today.map_or(ends, |today| EndRange { last: today.seconds(), ..ends }));
+            self.restores.add(date.map_or(ends, |last| EndRange { last, ..ends }));
         }
     }
 

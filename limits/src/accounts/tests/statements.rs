@@ -2,8 +2,10 @@
 
 mod survey;
 
+use super::late::with_grace;
 use super::slips::{renamed, world_of_level_4, yearly};
 use super::*;
+use crate::feature_level::INVOICES;
 
 pub(super) const MARCH: [&str; 2] = ["03-01", "04-01"];
 const APRIL: [&str; 2] = ["04-01", "05-01"];
@@ -22,6 +24,10 @@ fn daily() -> Limit {
 
 fn monthly_in(time_zone: &str) -> Limit {
     Limit { calendar: Some(Calendar { period: Period::Month, time_zone: time_zone.into(), starts_on: 1 }), ..monthly() }
+}
+
+fn monthly_from(starts_on: u8) -> Limit {
+    Limit { calendar: Some(Calendar { period: Period::Month, time_zone: "UTC".into(), starts_on }), ..monthly() }
 }
 
 fn keeping(keep_periods: u8, limits: Vec<Limit>) -> Policy {
@@ -48,9 +54,11 @@ impl World {
 
     /// The sum of what is used, if the list is complete.
     fn invoiced(&self, days: [&str; 2]) -> Option<u64> {
-        let page = self.first_page();
-        let is_complete = page.completeness(span(days), None).unwrap().is_complete();
-        is_complete.then(|| page.periods(span(days)).map(|(_, period)| period.used).sum())
+        self.first_page().completeness(span(days), None).unwrap().is_complete().then(|| self.used_in(days))
+    }
+
+    fn used_in(&self, days: [&str; 2]) -> u64 {
+        self.first_page().periods(span(days)).map(|(_, period)| period.used).sum()
     }
 
     /// Client `a` uses 10 on each of so many days.
@@ -71,6 +79,10 @@ impl World {
         let restore = Restore { backup: 1, age_ns: Restore::UNKNOWN_AGE, wall_clock_us, pause_ns: None, voters: 1 };
         self.machine = StateMachine::decode(backup).unwrap().restore(&restore).unwrap();
         self.now = self.machine.now().0;
+        let run = Run { boot: 1, name: 1 };
+        let parts = vec![Part::OpenNumberedSession { node: 1, run, number: 1 }];
+        self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts });
+        (self.session, self.sequence) = (SessionId::of(1, run, 1), 0);
         self.set_date(date);
     }
 }
@@ -215,6 +227,53 @@ fn restore_marks_the_period_of_a_billing_day_whose_override_has_gone() {
 }
 
 #[test]
+fn restore_marks_the_period_of_a_billing_day_that_is_edited() {
+    for (level, is_edited_before) in [(LATEST, true), (LATEST, false), (INVOICES, true)] {
+        let mut world = world_of_level_4(keeping(13, vec![monthly()]));
+        world.raise(level);
+        assert!(world.advance_to("2027-04-02T00:00:00Z").admits(&tokens("a", 10)));
+        let edited = || keeping(13, vec![monthly_from(15)]);
+        if is_edited_before {
+            world.put(edited());
+        }
+        world.restore_at(&world.bytes(), "2027-04-10T00:00:00Z");
+        world.put(edited());
+        assert!(world.advance_to("2027-05-20T00:00:00Z").admits(&tokens("a", 5)));
+        world.advance_to("2027-07-01T00:00:00Z");
+        assert_eq!(world.lost(["04-15", "05-01"]), [Lost::Restored], "at level {level}, before: {is_edited_before}");
+        assert_eq!(world.invoiced(["05-15", "06-15"]), Some(5));
+    }
+}
+
+#[test]
+fn restore_marks_a_period_that_a_later_time_zone_has_made_longer() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.put(keeping(13, vec![monthly_in("America/Los_Angeles")]));
+    assert!(world.advance_to("2027-04-01T01:00:00Z").admits(&tokens("a", 10)));
+    world.restore_at(&world.bytes(), "2027-04-01T03:00:00Z");
+    assert_eq!(world.advance_to("2027-06-01T00:00:00Z").lost(["04-02", "05-02"]), [Lost::Restored]);
+}
+
+#[test]
+fn restore_shortly_before_the_end_of_a_month_does_not_mark_the_next() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.restore_at(&world.bytes(), "2027-03-31T23:00:00Z");
+    assert!(world.advance_to("2027-04-02T00:00:00Z").admits(&tokens("a", 5)));
+    assert_eq!(world.advance_to("2027-05-01T00:00:00Z").invoiced(APRIL), Some(5));
+}
+
+#[test]
+fn restore_marks_the_period_that_stays_open_after_a_short_step_back() {
+    let mut world = world(with_grace(3600));
+    assert!(world.advance_to("2027-04-01T00:10:00Z").admits(&tokens("a", 10)));
+    world.set_date("2027-03-31T23:50:00Z");
+    world.restore_at(&world.bytes(), "2027-03-31T23:55:00Z");
+    assert_eq!(world.advance_to("2027-05-02T00:00:00Z").lost(APRIL), [Lost::Restored]);
+}
+
+#[test]
 fn restore_marks_a_period_that_was_not_final_in_the_backup() {
     let mut world = world(billed(vec![monthly()]));
     world.advance_to("2027-03-31T23:59:59Z").hold(1, &tokens("a", 400));
@@ -233,6 +292,32 @@ fn date_that_was_55_days_ahead_costs_no_reset_and_is_marked() {
     assert!(!world.admits(&tokens("a", 1)) && world.advance_to("2027-05-01T00:00:00Z").admits(&tokens("a", 1)));
     assert_eq!([MARCH, APRIL].map(|month| world.lost(month)), [[Lost::DateSetBack], [Lost::DateSetBack]]);
     assert_eq!(world.invoiced(["02-01", "03-01"]), Some(0));
+}
+
+#[test]
+fn period_that_began_under_a_wrong_date_is_marked_although_it_ends_later() {
+    let mut world = world(keeping(13, vec![monthly_from(15)]));
+    assert!(world.advance_to("2027-04-05T00:00:00Z").admits(&tokens("a", 10)));
+    world.set_date("2027-04-30T00:00:00Z");
+    assert!(world.admits(&tokens("a", 1)));
+    world.set_date("2027-04-05T00:01:00Z");
+    assert!(world.admits(&tokens("a", 100)));
+    assert!(world.advance_to("2027-05-20T00:00:00Z").admits(&tokens("a", 5)));
+    world.advance_to("2027-07-01T00:00:00Z");
+    assert_eq!((world.lost(MAY), world.invoiced(["06-01", "07-01"])), (vec![Lost::DateSetBack], Some(5)));
+}
+
+#[test]
+fn outage_that_looks_like_a_return_of_the_date_marks_both_places_of_a_period() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    world.set_date("2027-04-01T00:05:00Z");
+    assert!(world.admits(&tokens("a", 10)));
+    world.set_date("2027-03-30T12:01:00Z");
+    world.advance_to("2027-03-31T23:59:00Z").set_date("2027-04-01T00:06:00Z");
+    let last_days = [["03-31", "04-01"], ["04-30", "05-01"]];
+    world.advance_to("2027-05-01T00:00:00Z");
+    assert_eq!(last_days.map(|day| world.used_in(day)), [0, 10]);
+    assert_eq!(last_days.map(|day| world.lost(day)), [[Lost::DateSetBack], [Lost::DateSetBack]]);
 }
 
 #[test]
@@ -373,7 +458,7 @@ fn reservation_keeps_its_period_pending_after_the_date_has_returned() {
     world.set_date("2027-06-02T00:00:00Z");
     assert_eq!(world.pending(last_day), [Pending::NotFinal]);
     world.settle_tokens(1, 100);
-    assert_eq!(world.invoiced(last_day), Some(101));
+    assert_eq!((world.pending(last_day), world.used_in(last_day)), (vec![], 101));
 }
 
 #[test]

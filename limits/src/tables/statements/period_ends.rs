@@ -68,6 +68,10 @@ impl PeriodEnds {
         is_unknown
     }
 
+    pub fn within(&self, range: EndRange) -> impl Iterator<Item = u64> {
+        self.ends.range(range.first..).map(|(end, _)| *end).take_while(move |end| *end <= range.last)
+    }
+
     pub fn add_unnamed(&mut self, counter: CounterId, end: u64) {
         let sum = self.unnamed.entry(end).or_default();
         *sum = sum.wrapping_add(u128::from_le_bytes(counter.0));

@@ -226,6 +226,9 @@ impl Accounts {
         self.check_restored_events(machine)?;
         self.restore_reservations();
         self.was_restored = true;
+        for period in self.all.values_mut().map(Account::newest_mut) {
+            period.is_doubtful |= period.end > 0 && !period.has_ended;
+        }
         self.follow(model, machine, None)
     }
 

@@ -52,6 +52,8 @@ pub struct Period {
     /// Whether a reservation of it ended when it was too old to be kept, and no period has begun since.
     pub is_late: bool,
     pub may_be_gone: bool,
+    /// Whether it was open at a restore, or began under a date that was then set back. Its figures may be those of another time.
+    pub is_doubtful: bool,
     /// Whether it was final before the present entry ended any reservation.
     pub was_final: bool,
     /// How it was first listed as final.

@@ -270,6 +270,7 @@ impl Accounts {
             }
             let (start, end) = self.listing.open_bounds(*id)?;
             let (previous_end, open) = (account.periods.iter().nth_back(1).map(|it| it.end), account.newest_mut());
+            open.is_doubtful |= open.start > today;
             let is_ahead = open.start > today && previous_end != Some(open.start);
             let is_moved = (start, end) != (open.start, open.end);
             let is_right =

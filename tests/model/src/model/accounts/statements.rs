@@ -190,9 +190,11 @@ impl Statements {
 
     fn has_cause(&self, model: &Model, selection: &Selection, reason: Lost) -> bool {
         if reason == Lost::DateSetBack {
-            // A grace that was over may begin again.
+            // A grace that was over may begin again, and a period that began under the wrong date ends after it.
+            let lengths = model.books.keys().filter_map(|book| book.period).map(|it| 2 * placing::seconds(it).1);
+            let longest = lengths.max().unwrap_or(0);
             return model.leaps.iter().any(|(to, _)| *to < selection.by + model.longest_grace)
-                && model.leaps.iter().any(|(_, from)| selection.after < *from);
+                && model.leaps.iter().any(|(_, from)| selection.after < from + longest);
         }
         // After a leap, only its account knows when a period ends.
         (reason == Lost::Dropped && !model.leaps.is_empty())
@@ -274,6 +276,14 @@ impl Accounts {
         for selection in &statements.deleted {
             let is_said = selection.verdict(page).lost.contains(&Lost::Deleted);
             ensure(is_said, "a statement lacks the use of a deleted client", || format!("{selection:?}"))?;
+        }
+        for account in self.all.values().filter(|account| account.policy == page.policy().name && !account.is_gone) {
+            for period in account.periods.iter().filter(|period| period.is_doubtful) {
+                let closing = model.books[&account.book].closes_at.filter(|date| period.start < *date);
+                let end = closing.map_or(period.end, |date| date.min(period.end));
+                let is_said = !Selection::of(&account.book.name, end).verdict(page).lost.is_empty();
+                ensure(is_said, "a statement hides a restore or a wrong date", || format!("{period:?}"))?;
+            }
         }
         for (book, end) in self.unbilled.ended(model, &page.policy().name) {
             let is_said = !Selection::of(&book.name, end).verdict(page).lost.is_empty();
