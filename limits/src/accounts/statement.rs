@@ -120,15 +120,29 @@ impl Statement<'_> {
     fn has_running(&self, range: EndRange, book: &AccountBook, statements: &Statements) -> bool {
         let Some(calendar) = &book.calendar else { return false };
         let is_varied = statements.varied_calendars.contains(&self.policy);
-        let end_after = |date| calendar.bounds(Date::from_seconds(date)).end;
-        let period_later = range.last.saturating_add(calendar.period.longest_seconds());
-        let last = end_after(range.last).max(if is_varied { period_later } else { 0 });
+        let mut last = calendar.bounds(Date::from_seconds(range.last)).end;
+        if is_varied {
+            last = last.max(range.last.saturating_add(calendar.period.longest_seconds()));
+        }
         let ends = EndRange { last: last.min(book.closes_at().unwrap_or(last)), ..range }.common(self.ends);
-        // A period that follows one of another calendar can be some hours longer. Below feature level 6, only its end shows an edit.
-        let longer = EndRange::between(range.last, calendar.period.last_end_like(period_later)).common(self.ends);
         may_end_in(calendar.period, ends)
             || book.closings().any(|closing| ends.contains(closing.date))
-            || statements.recorded_ends(self.policy, book, longer).any(|end| is_varied || end_after(end - 1) != end)
+            || self.has_irregular_running(range.last, book, statements)
+    }
+
+    /// The same for the periods that an account has stored with other bounds than the calendar has at this date: those of a former
+    /// calendar, and those that follow one and so can be some hours longer.
+    fn has_irregular_running(&self, date: u64, book: &AccountBook, statements: &Statements) -> bool {
+        let Some(calendar) = &book.calendar else { return false };
+        let period = calendar.period;
+        let end_after = |date| calendar.bounds(Date::from_seconds(date)).end;
+        let recorded = |range| statements.recorded_ends(self.policy, book, range);
+        // Below feature level 6, only the recorded ends show that a calendar was edited.
+        let mut previous_ends = recorded(EndRange::between(date.saturating_sub(period.longest_seconds()), date));
+        let may_be_longer = statements.varied_calendars.contains(&self.policy)
+            || previous_ends.any(|end| period.ends_alike(end, end_after(date)));
+        let running = EndRange::between(date, period.last_end_like(date.saturating_add(period.longest_seconds())));
+        recorded(running.common(self.ends)).any(|end| may_be_longer || end_after(end - 1) != end)
     }
 
     /// A verdict in which nothing is pending.

@@ -561,8 +561,8 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
-    /// A restore marks the statements of all periods that are running. Before, it could miss one after an edit of the calendar, or
-    /// while the date was behind a period's start.
+    /// The state records that a limit's calendar was edited, and a restore ends at the latest date that was reached. Before,
+    /// statements could miss a period that was running at the restore.
     pub const fn marks_all_running_periods(self) -> bool {
         self.0 >= EVERYDAY
     }

@@ -258,7 +258,7 @@ impl Statements {
         self.undated_restore.is_some()
     }
 
-    /// Lets the latest restore end at the first date of the new cluster in seconds, if its clocks agree on one.
+    /// Lets the latest restore end at this date in seconds. There is none if the new cluster's clocks do not agree.
     pub fn date_restore(&mut self, date: Option<u64>) {
         if let Some(ends) = self.undated_restore.take() {
             self.restores.add(date.map_or(ends, |last| EndRange { last, ..ends }));

@@ -247,12 +247,17 @@ fn restore_marks_the_period_of_a_billing_day_that_is_edited() {
 
 #[test]
 fn restore_marks_a_period_that_a_later_time_zone_has_made_longer() {
-    let mut world = world(keeping(13, vec![monthly()]));
-    assert!(world.admits(&tokens("a", 10)));
-    world.put(keeping(13, vec![monthly_in("America/Los_Angeles")]));
-    assert!(world.advance_to("2027-04-01T01:00:00Z").admits(&tokens("a", 10)));
-    world.restore_at(&world.bytes(), "2027-04-01T03:00:00Z");
-    assert_eq!(world.advance_to("2027-06-01T00:00:00Z").lost(["04-02", "05-02"]), [Lost::Restored]);
+    // With `keepPeriods: 1`, the end of the period before it is forgotten when the next begins.
+    for (level, keep_periods) in [(LATEST, 1), (INVOICES, 2)] {
+        let mut world = world_of_level_4(keeping(keep_periods, vec![monthly()]));
+        world.raise(level);
+        assert!(world.admits(&tokens("a", 10)));
+        world.put(keeping(keep_periods, vec![monthly_in("America/Los_Angeles")]));
+        assert!(world.advance_to("2027-04-01T01:00:00Z").admits(&tokens("a", 10)));
+        world.restore_at(&world.bytes(), "2027-04-01T03:00:00Z");
+        assert!(world.advance_to("2027-05-02T00:00:00Z").admits(&tokens("a", 10)));
+        assert_eq!(world.lost(["04-02", "05-02"]), [Lost::Restored], "at level {level}");
+    }
 }
 
 #[test]
