@@ -364,17 +364,7 @@ impl Ledger {
             *moment += step;
         }
         if step > 0 {
-            // A period that has moved back may return with the date.
-            for &number in &self.open {
-                let Page { key, period, former_end, .. } = &mut self.pages[number];
-                if shown.iter().any(|row| key.names(row)) {
-                    continue;
-                }
-                let has_returned = |row: &&Row| Some(row.end) == *former_end && Figures::of(row) == period.figures;
-                if let Some(row) = shown.iter().filter(has_returned).find(|row| key.is_of(&row.org, &row.name)) {
-                    key.end = row.end;
-                }
-            }
+            self.follow_returns(shown);
             return self.pass(date);
         }
         self.expect_estimates();
@@ -386,6 +376,20 @@ impl Ledger {
         }
         // A period that moves back becomes idle sooner.
         self.know_plans_until(date + 27 * DAY);
+    }
+
+    /// A period that has moved back may return when the date jumps forward. `shown` is listed afterwards, open or ended.
+    pub fn follow_returns(&mut self, shown: &[Row]) {
+        for &number in &self.open {
+            let Page { key, period, former_end, .. } = &mut self.pages[number];
+            if shown.iter().any(|row| key.names(row)) {
+                continue;
+            }
+            let has_returned = |row: &&Row| Some(row.end) == *former_end && Figures::of(row) == period.figures;
+            if let Some(row) = shown.iter().filter(has_returned).find(|row| key.is_of(&row.org, &row.name)) {
+                key.end = row.end;
+            }
+        }
     }
 
     /// Says that the accounts that know the customers' plans may be gone at `date`.

@@ -89,6 +89,23 @@ fn month_that_a_restore_has_cut_short_is_marked() {
 }
 
 #[test]
+fn day_that_returns_to_a_wrong_date_at_a_restore_is_marked_in_both_places() {
+    let mut shop = Shop::new(&policy_of(&calendar_limit("daily", "Day", 100)));
+    let today = shop.api.date();
+    shop.api.set_date(today + 25 * DAY);
+    shop.consume(NO_PLAN, 10);
+    shop.api.set_date(today + MINUTE);
+    let backup = shop.api.driver.backup();
+    shop.wait_until_after("04-05");
+    shop.api.driver.restore(&backup);
+    for (date, used) in [("03-10", 0), ("04-04", 10)] {
+        let statement = shop.api.statement(&Span { after: day(date), by: day(date) + DAY, name: None });
+        assert_eq!(statement.rows.iter().map(|row| row.used).sum::<i64>(), used, "{date}");
+        assert_lost(&statement, "date_set_back");
+    }
+}
+
+#[test]
 fn charge_under_a_date_far_ahead_delays_the_reset_by_one_period() {
     let mut shop = Shop::new(&plans());
     shop.consume(FREE, 1);

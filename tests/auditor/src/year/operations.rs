@@ -4,7 +4,7 @@ use quorate_driver::Backup;
 use serde_json::{Value, json};
 
 use super::Year;
-use crate::api::{self, ACCOUNTS, OLD_LEVEL, POLICY};
+use crate::api::{self, ACCOUNTS, OLD_LEVEL, POLICY, Span};
 use crate::calendar::{self, DAY, HOUR, NEVER};
 use crate::ledger::{Ledger, ORGS, Org, Page, PeriodKey, Renaming};
 use crate::price_list::{Deal, Effect, Limit, Meter, Plan, Terms};
@@ -201,6 +201,9 @@ impl Year {
         };
         self.note("restore the backup");
         self.api.driver.restore(&backup);
+        // For the new cluster, the date jumps from the backup to the present.
+        let ended = self.api.statement(&Span { after: ledger.now, by: self.api.date(), name: None }).rows;
+        ledger.follow_returns(&[self.api.open_rows(""), ended].concat());
         self.disturb_month();
         let month_end = ledger.price_list.cycle.month_end(self.api.date());
         for Page { key, period, .. } in self.ledger.billed() {
