@@ -69,12 +69,10 @@ impl Observation {
             let mut then_and_now = before.answers.get(place).into_iter().flatten().zip(answers);
             let is_lifted = then_and_now.any(|pair| pair == (&Answer::Limited, &Answer::Unlimited));
             // A binding that is not enforced reports that instead of the warning about rules.
+            let mut bound = before.bindings.iter().filter(|it| is_bound(it)).peekable();
             let was_reported = step.routes_with_entry.contains(&super::key("HTTPRoute", team, route))
-                && before
-                    .bindings
-                    .iter()
-                    .filter(|it| is_bound(it))
-                    .all(|it| enforced(&it["status"])["status"] == "False");
+                && bound.peek().is_some()
+                && bound.all(|it| enforced(&it["status"])["status"] == "False");
             if step.adds_policy && is_lifted && !was_reported && !before.has_warned_of_rules(team, route) {
                 return Err(format!("a new policy has lifted the quota of {place:?}"));
             }
