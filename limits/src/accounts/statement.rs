@@ -8,6 +8,7 @@ use crate::base::date::Date;
 use crate::decide::NewAccountPart;
 use crate::log::command::CounterId;
 use crate::policy::PolicyId;
+use crate::policy::calendar::Calendar;
 use crate::state::ReplicatedState;
 use crate::tables::accounts::{AccountBook, AccountClock, EndRange};
 use crate::tables::policy_table::PolicyRow;
@@ -119,30 +120,28 @@ impl Statement<'_> {
     /// set back.
     fn has_running(&self, range: EndRange, book: &AccountBook, statements: &Statements) -> bool {
         let Some(calendar) = &book.calendar else { return false };
-        let is_varied = statements.varied_calendars.contains(&self.policy);
-        let mut last = calendar.bounds(Date::from_seconds(range.last)).end;
-        if is_varied {
-            last = last.max(range.last.saturating_add(calendar.period.longest_seconds()));
-        }
+        let last = self.last_running_end(range.last, book, calendar, statements);
         let ends = EndRange { last: last.min(book.closes_at().unwrap_or(last)), ..range }.common(self.ends);
-        may_end_in(calendar.period, ends)
-            || book.closings().any(|closing| ends.contains(closing.date))
-            || self.has_irregular_running(range.last, book, statements)
+        may_end_in(calendar.period, ends) || book.closings().any(|closing| ends.contains(closing.date))
     }
 
-    /// The same for the periods that an account has stored with other bounds than the calendar has at this date: those of a former
-    /// calendar, and those that follow one and so can be some hours longer.
-    fn has_irregular_running(&self, date: u64, book: &AccountBook, statements: &Statements) -> bool {
-        let Some(calendar) = &book.calendar else { return false };
+    /// The latest end that a book's period may have if it is running at this date.
+    fn last_running_end(&self, date: u64, book: &AccountBook, calendar: &Calendar, statements: &Statements) -> u64 {
         let period = calendar.period;
         let end_after = |date| calendar.bounds(Date::from_seconds(date)).end;
+        let regular_end = end_after(date);
+        let period_later = date.saturating_add(period.longest_seconds());
+        let is_varied = statements.varied_calendars.contains(&self.policy);
         let recorded = |range| statements.recorded_ends(self.policy, book, range);
-        // Below feature level 6, only the recorded ends show that a calendar was edited.
-        let mut previous_ends = recorded(EndRange::between(date.saturating_sub(period.longest_seconds()), date));
-        let may_be_longer = statements.varied_calendars.contains(&self.policy)
-            || previous_ends.any(|end| period.ends_alike(end, end_after(date)));
-        let running = EndRange::between(date, period.last_end_like(date.saturating_add(period.longest_seconds())));
-        recorded(running.common(self.ends)).any(|end| may_be_longer || end_after(end - 1) != end)
+        // A period that begins shortly before an end of its calendar lasts until the next one.
+        let recent = EndRange::between(date.saturating_sub(period.longest_seconds()), date);
+        let closings = book.closings().map(|closing| closing.date).filter(|date| recent.contains(*date));
+        let may_be_longer =
+            is_varied || recorded(recent).chain(closings).any(|end| period.ends_alike(end, regular_end));
+        // Below feature level 6, only an end that the calendar lacks shows that it was edited.
+        let irregular = recorded(EndRange::between(date, period.last_end_like(period_later)))
+            .filter(|end| may_be_longer || end_after(end - 1) != *end);
+        irregular.chain(is_varied.then_some(period_later)).fold(regular_end, u64::max)
     }
 
     /// A verdict in which nothing is pending.

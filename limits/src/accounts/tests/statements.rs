@@ -261,6 +261,22 @@ fn restore_marks_a_period_that_a_later_time_zone_has_made_longer() {
 }
 
 #[test]
+fn restore_marks_a_longer_period_that_a_closing_cuts_short() {
+    let mut world = world_of_level_4(keeping(13, vec![monthly()]));
+    world.raise(INVOICES);
+    assert!(world.advance_to("2027-04-02T00:00:00Z").admits(&tokens("a", 10)));
+    world.put(keeping(13, vec![monthly_from(15)]));
+    world.restore_at(&world.bytes(), "2027-04-10T00:00:00Z");
+    let mut policy = keeping(13, vec![renamed(monthly())]);
+    policy.options.keep_use_ns = Some(10 * DAY);
+    world.put(policy);
+    let page = world.advance_to("2027-04-22T00:00:00Z").first_page();
+    let days = ["04-16", "04-22"];
+    assert_eq!(page.completeness(span(days), Some("month")).unwrap().lost, [Lost::Restored]);
+    assert_eq!(world.used_in(days), 10);
+}
+
+#[test]
 fn restore_shortly_before_the_end_of_a_month_does_not_mark_the_next() {
     let mut world = world(keeping(13, vec![monthly()]));
     assert!(world.admits(&tokens("a", 10)));

@@ -41,6 +41,8 @@ pub struct Statements {
     complete: BTreeMap<Selection, Vec<AccountPeriod>>,
     /// For each reason that has had a cause, the first and the last end that it concerns.
     causes: BTreeMap<Lost, (u64, u64)>,
+    /// In seconds, of all limits that have had accounts.
+    longest_period: u64,
 }
 
 /// Where a reservation was made: the end in seconds that its period had, and the cluster time.
@@ -191,10 +193,8 @@ impl Statements {
     fn has_cause(&self, model: &Model, selection: &Selection, reason: Lost) -> bool {
         if reason == Lost::DateSetBack {
             // A grace that was over may begin again, and a period that began under the wrong date ends after it.
-            let lengths = model.books.keys().filter_map(|book| book.period).map(|it| 2 * placing::seconds(it).1);
-            let longest = lengths.max().unwrap_or(0);
             return model.leaps.iter().any(|(to, _)| *to < selection.by + model.longest_grace)
-                && model.leaps.iter().any(|(_, from)| selection.after < from + longest);
+                && model.leaps.iter().any(|(_, from)| selection.after < from + 2 * self.longest_period);
         }
         // After a leap, only its account knows when a period ends.
         (reason == Lost::Dropped && !model.leaps.is_empty())
@@ -250,6 +250,9 @@ impl Accounts {
     pub(super) fn check_statements(&mut self, model: &Model) -> Checked {
         for name in &self.names {
             let mut statements = self.statements.remove(name).unwrap_or_default();
+            let books = model.books.keys().filter(|book| model.policies[&book.policy].name == *name);
+            let lengths = books.filter_map(|book| book.period).map(|length| placing::seconds(length).1);
+            statements.longest_period = lengths.fold(statements.longest_period, u64::max);
             statements.follow(self.listing.ended_of(name).map(invoiced).collect());
             if let Some(page) = self.listing.page_of(name) {
                 self.check_policy(model, page, &mut statements)?;
