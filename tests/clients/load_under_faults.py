@@ -21,7 +21,7 @@ from tests.durations import documented_duration
 RATE = 500
 RISE_SECONDS_MAX = 0.005
 PYTHON_SHARE = 0.3
-"""Of both rates, if some checks fail closed. Otherwise one Python process needs more than a slow core has."""
+"""Of the rates, if checks are still sent during the outage. At the full rate, Python needs more than a slow core has."""
 BUSY_PYTHON_RISE_SECONDS_MAX = 0.2
 """Most checks take a few milliseconds, but the process pauses now and then."""
 WARM_UP_SECONDS = 1.5
@@ -146,8 +146,8 @@ async def apply_load(driver: Driver, client: int, library: str, fault: Fault) ->
     rates = {"busy-open" if fault.policy_fails_open else "busy": RATE}
     if fault.closed_rate:
         rates["busy"] = fault.closed_rate
-        if library.startswith("python"):
-            rates = {domain: round(rate * PYTHON_SHARE) for domain, rate in rates.items()}
+    if fault.policy_fails_open and library.startswith("python"):
+        rates = {domain: round(rate * PYTHON_SHARE) for domain, rate in rates.items()}
     loads = await asyncio.gather(*(call(driver, **load, domain=domain, rate=rate) for domain, rate in rates.items()))
     return loads[0]["samples"], await call(driver, op="observed", client=client)
 
