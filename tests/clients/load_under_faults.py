@@ -21,7 +21,7 @@ from tests.durations import documented_duration
 RATE = 500
 RISE_SECONDS_MAX = 0.005
 PYTHON_SHARE = 0.3
-"""Of the rates, if checks are still sent during the outage. At the full rate, Python needs more than a slow core has."""
+"""Of the rates, if checks are still sent during the outage. At the full rate, Python saturates a slow core."""
 BUSY_PYTHON_RISE_SECONDS_MAX = 0.2
 """Most checks take a few milliseconds, but the process pauses now and then."""
 WARM_UP_SECONDS = 1.5
