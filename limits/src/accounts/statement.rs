@@ -150,8 +150,9 @@ impl Statement<'_> {
         let ends = self.ends;
         let mut losses = statements.losses(self.policy, self.row, self.name, clock);
         losses.extend(self.growing_losses(statements, clock));
-        // A `Balance` has no ended periods. A name without any book may be that of a limit that a restore has lost.
-        if losses.is_empty() && self.books().next().is_some() && self.calendar_books().next().is_none() {
+        // A `Balance` has no ended periods. A policy that has only balances may have lost another limit in a restore.
+        let is_of_one_limit = self.name.is_some() && self.books().next().is_some();
+        if losses.is_empty() && is_of_one_limit && self.calendar_books().next().is_none() {
             return verdict;
         }
         let is_affected = |range: EndRange| {

@@ -561,8 +561,9 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
-    /// The state records that a limit's calendar was edited, and a restore ends at the latest date that was reached. Before,
-    /// statements could miss a period that was running at the restore.
+    /// The state records that a limit's calendar was edited, and a restore from before statements existed. A restore ends at
+    /// the latest date that was reached, or later if the clocks are corrected. Before, statements could miss a period that was
+    /// running at the restore.
     pub const fn marks_all_running_periods(self) -> bool {
         self.0 >= EVERYDAY
     }

@@ -29,22 +29,43 @@ impl StateMachine {
             let now = self.state.now;
             self.check_restored_holders(offset_ns.map(|offset_ns| Date(now.0.saturating_add_signed(offset_ns))));
             let before = self.state.date.estimate(now);
+            let reached = self.state.account_clock().reached();
             self.state.date.set(offset_ns, self.state.now, self.state.level);
             let after = self.state.date.estimate(now);
             if let Some((before, after)) = before.zip(after) {
                 self.note_date_change(before, after);
+                self.correct_restore_date(reached, after);
             }
-            if self.state.statements.has_undated_restore() {
-                let clock = self.state.account_clock();
-                let date =
-                    if clock.level.marks_all_running_periods() { clock.reached() } else { clock.today.seconds() };
-                Arc::make_mut(&mut self.state.statements).date_restore(offset_ns.map(|_| date));
-            }
+            self.date_restore(offset_ns.is_some());
             self.expire_overrides(before);
         }
     }
 
+    fn date_restore(&mut self, clocks_agree: bool) {
+        let Some(ends) = self.state.statements.undated_restore() else { return };
+        let clock = self.state.account_clock();
+        // A range that ends long before it begins would count as part of an earlier restore.
+        let not_before_backup = clock.reached().max(ends.first.saturating_sub(1));
+        let date = if clock.level.marks_all_running_periods() { not_before_backup } else { clock.today.seconds() };
+        Arc::make_mut(&mut self.state.statements).date_restore(clocks_agree.then_some(date));
+    }
+
+    fn correct_restore_date(&mut self, reached: u64, after: Date) {
+        if self.state.level.marks_all_running_periods()
+            && self.may_have_statements()
+            && let Some(date) = self.state.statements.corrected_restore_date(reached, after.seconds())
+        {
+            Arc::make_mut(&mut self.state.statements).correct_restore_date(date);
+        }
+    }
+
+    /// Without accounts or books nobody has read a statement, so a wrong first date spoils none.
+    fn may_have_statements(&self) -> bool {
+        self.state.register.opened > 0 || self.state.table.rows_with_books().next().is_some()
+    }
+
     fn note_date_change(&mut self, before: Date, after: Date) {
+        let may_have_statements = self.may_have_statements();
         let state = &mut self.state;
         let has_had_accounts = state.register.opened > 0;
         let count = state.register.peaks.count;
@@ -60,9 +81,8 @@ impl StateMachine {
             let removals = Arc::make_mut(&mut state.statements).accounts_removed.values_mut();
             removals.for_each(|removed| *removed = after.seconds().min(*removed));
         }
-        // Without accounts or books nobody has read a statement, so a wrong first date spoils none.
         if let Some(ends) = state.register.peaks.keep_reached(before, after)
-            && (has_had_accounts || state.table.rows_with_books().next().is_some())
+            && may_have_statements
         {
             Arc::make_mut(&mut state.statements).note_rewind(ends);
             Arc::make_mut(&mut state.table).rewind_books(Rewind { count, to: after.seconds() });

@@ -16,11 +16,17 @@ use crate::tables::statements::{CalendarEnds, Losses, Statements, SurveyJob, Sur
 
 /// [`ReplicatedState::raise`], and what statements must know of the accounts from before.
 pub(super) fn raise(state: &mut ReplicatedState, level: Level) {
-    let begins_statements = !state.level.has_statements() && level.has_statements();
+    let before = state.level;
     state.raise(level);
-    if !begins_statements {
-        return;
+    if !before.has_statements() && level.has_statements() {
+        begin_statements(state);
     }
+    if !before.marks_all_running_periods() && level.marks_all_running_periods() {
+        note_unrecorded_restore(state);
+    }
+}
+
+fn begin_statements(state: &mut ReplicatedState) {
     let mut statements = Statements::default();
     let today = state.account_clock().today.seconds();
     state.register.peaks.rewinds().for_each(|ends| statements.note_rewind(ends));
@@ -41,6 +47,16 @@ pub(super) fn raise(state: &mut ReplicatedState, level: Level) {
     statements.varied_calendars = varied.map(|(policy, _)| policy).collect();
     state.statements = Arc::new(statements);
     start_terms_pass(state);
+}
+
+/// A restore from before statements existed has left no date, but it was over when its pause of locks ended.
+fn note_unrecorded_restore(state: &mut ReplicatedState) {
+    if state.origin.is_some()
+        && state.statements.restores().next().is_none()
+        && let Some(date) = state.date.estimate(state.locks.pause().until.min(state.now))
+    {
+        Arc::make_mut(&mut state.statements).note_earlier_restore(date.seconds());
+    }
 }
 
 fn varies_calendar(state: &ReplicatedState, row: &PolicyRow) -> bool {

@@ -31,6 +31,8 @@ use crate::tables::policy_table::{PolicyRow, PolicyTable};
 
 /// How many deleted policies without accounts keep their losses, in case they come back.
 const GONE_POLICIES_MAX: usize = 1024;
+/// For how long after a restore a step forward of the date may be a correction of the clocks that dated it.
+const RESTORE_CORRECTION_SECONDS: u64 = 86_400;
 
 /// Empty below [`INVOICES`](crate::base::level::INVOICES).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -254,8 +256,13 @@ impl Statements {
         self.undated_restore = Some(ends);
     }
 
-    pub fn has_undated_restore(&self) -> bool {
-        self.undated_restore.is_some()
+    /// Notes a restore that happened by this date in seconds, from a backup of unknown age.
+    pub fn note_earlier_restore(&mut self, by: u64) {
+        self.restores.add(EndRange::between(0, by));
+    }
+
+    pub fn undated_restore(&self) -> Option<EndRange> {
+        self.undated_restore
     }
 
     /// Lets the latest restore end at this date in seconds. There is none if the new cluster's clocks do not agree.
@@ -263,6 +270,18 @@ impl Statements {
         if let Some(ends) = self.undated_restore.take() {
             self.restores.add(date.map_or(ends, |last| EndRange { last, ..ends }));
         }
+    }
+
+    /// The later date that the latest restore has if the step from `reached` to `after` corrects the new cluster's clocks.
+    pub fn corrected_restore_date(&self, reached: u64, after: u64) -> Option<u64> {
+        let date = self.restores.iter().map(|ends| ends.last).max()?;
+        let since = reached.saturating_sub(date);
+        let corrected = after.saturating_sub(since);
+        (since <= RESTORE_CORRECTION_SECONDS && corrected > date).then_some(corrected)
+    }
+
+    pub fn correct_restore_date(&mut self, date: u64) {
+        self.restores.extend_latest(date);
     }
 
     /// A range may be empty. The periods that were open at its `last` have lost something too.

@@ -3,8 +3,8 @@
 use super::{ALGORITHMS, SECOND, World, client, limit, policy, policy_name, settings};
 use crate::base::level::LATEST;
 use crate::{
-    Algorithm, Batch, Calendar, ClusterTime, Limit, Outcome, Owner, Part, Period, Policy, PolicyChange, PolicyOptions,
-    Restore, Run, SessionId, Settings, StateMachine,
+    Algorithm, Calendar, Limit, Outcome, Owner, Period, Policy, PolicyChange, PolicyOptions, Restore, Settings,
+    StateMachine,
 };
 
 const DAY: u64 = 86_400 * SECOND;
@@ -77,12 +77,7 @@ fn backup_between_the_deletion_and_the_return_has_the_use() {
     let policy = keeping(monthly(), Some(DAY));
     let mut world = world(&policy, CUSTOMERS);
     delete(&mut world);
-    let restore = Restore { backup: 1, age_ns: 0, wall_clock_us: 0, pause_ns: None, voters: 1 };
-    world.machine = StateMachine::decode(&world.bytes()).unwrap().restore(&restore).unwrap();
-    let run = Run { boot: 1, name: 1 };
-    let parts = vec![Part::OpenNumberedSession { node: 1, run, number: 1 }];
-    world.machine.apply(&Batch { stamp: ClusterTime(world.now), parts });
-    (world.session, world.sequence) = (SessionId::of(1, run, 1), 0);
+    world.restore(&world.bytes(), &Restore { backup: 1, age_ns: 0, wall_clock_us: 0, pause_ns: None, voters: 1 });
     world.set_date("2027-03-02T00:00:00Z");
     sweep(&mut world);
     world.put(policy);

@@ -138,6 +138,17 @@ impl World {
         world
     }
 
+    /// Continues as a new cluster from this backup, with a new session.
+    pub fn restore(&mut self, backup: &[u8], restore: &crate::Restore) {
+        self.machine = StateMachine::decode(backup).unwrap().restore(restore).unwrap();
+        self.now = self.machine.now().0;
+        let run = Run { boot: 1, name: 1 };
+        let parts = vec![Part::OpenNumberedSession { node: 1, run, number: 1 }];
+        self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts });
+        self.session = SessionId::of(1, run, 1);
+        self.sequence = 0;
+    }
+
     pub fn pass(&mut self, ns: u64) -> &mut Self {
         self.now += ns;
         self

@@ -6,6 +6,7 @@ use super::late::with_grace;
 use super::slips::{renamed, world_of_level_4, yearly};
 use super::*;
 use crate::feature_level::INVOICES;
+use crate::state::Origin;
 
 pub(super) const MARCH: [&str; 2] = ["03-01", "04-01"];
 const APRIL: [&str; 2] = ["04-01", "05-01"];
@@ -77,12 +78,7 @@ impl World {
     pub(super) fn restore_at(&mut self, backup: &[u8], date: &str) {
         let wall_clock_us = Date::parse(date).unwrap().0 / 1000;
         let restore = Restore { backup: 1, age_ns: Restore::UNKNOWN_AGE, wall_clock_us, pause_ns: None, voters: 1 };
-        self.machine = StateMachine::decode(backup).unwrap().restore(&restore).unwrap();
-        self.now = self.machine.now().0;
-        let run = Run { boot: 1, name: 1 };
-        let parts = vec![Part::OpenNumberedSession { node: 1, run, number: 1 }];
-        self.machine.apply(&Batch { stamp: ClusterTime(self.now), parts });
-        (self.session, self.sequence) = (SessionId::of(1, run, 1), 0);
+        self.restore(backup, &restore);
         self.set_date(date);
     }
 }
@@ -292,6 +288,74 @@ fn restore_marks_the_period_that_stays_open_after_a_short_step_back() {
     world.set_date("2027-03-31T23:50:00Z");
     world.restore_at(&world.bytes(), "2027-03-31T23:55:00Z");
     assert_eq!(world.advance_to("2027-05-02T00:00:00Z").lost(APRIL), [Lost::Restored]);
+}
+
+#[test]
+fn restore_under_clocks_that_are_behind_marks_the_periods_until_its_true_date() {
+    // The first restore happens two hours before its correction, so it is not in May.
+    for (wrong_date, true_date) in
+        [("2027-03-30T18:00:00Z", "2027-05-01T01:00:00Z"), ("2020-01-01T00:00:00Z", "2027-04-20T00:00:00Z")]
+    {
+        let mut world = world(keeping(13, vec![monthly()]));
+        assert!(world.admits(&tokens("a", 10)));
+        world.restore_at(&world.bytes(), wrong_date);
+        world.advance(2 * 3600 * SECOND).set_date(true_date);
+        world.advance_to("2027-06-01T00:00:00Z");
+        assert_eq!((world.lost(APRIL), world.lost(MAY)), (vec![Lost::Restored], vec![]), "after {wrong_date}");
+    }
+}
+
+#[test]
+fn clocks_that_are_behind_a_backup_hide_no_period_that_was_running_in_it() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    world.restore_at(&world.bytes(), "2027-03-30T12:00:00Z");
+    assert!(world.advance_to("2027-05-10T00:00:00Z").admits(&tokens("a", 10)));
+    world.restore_at(&world.bytes(), "2027-03-01T00:00:00Z");
+    assert!(world.lost(MAY).contains(&Lost::Restored));
+}
+
+#[test]
+fn outage_more_than_a_day_after_a_restore_marks_no_further_period() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    world.restore_at(&world.bytes(), "2027-03-30T12:00:00Z");
+    world.advance(DAY + SECOND).set_date("2027-04-10T00:00:00Z");
+    assert!(world.admits(&tokens("a", 5)));
+    assert_eq!(world.advance_to("2027-05-01T00:00:00Z").invoiced(APRIL), Some(5));
+}
+
+#[test]
+fn raise_marks_the_periods_until_a_restore_from_before_statements() {
+    for levels in [&[LATEST][..], &[INVOICES, LATEST]] {
+        let mut world = world_of_level_4(keeping(13, vec![monthly()]));
+        assert!(world.advance_to("2027-04-10T00:00:00Z").admits(&tokens("a", 10)));
+        // What a restore leaves at feature level 4.
+        let state = &mut world.machine.state;
+        state.origin = Some(Origin { backup: 1, awaited_voters: 0 });
+        state.locks.restore(state.now, state.now.after(60 * SECOND), 0).unwrap();
+        assert!(world.advance_to("2027-05-10T00:00:00Z").admits(&tokens("a", 5)));
+        for level in levels {
+            world.raise(*level);
+        }
+        world.advance_to("2027-06-01T00:00:00Z");
+        assert_eq!([MARCH, APRIL].map(|month| world.lost(month)), [[Lost::Restored], [Lost::Restored]]);
+        assert_eq!(world.invoiced(MAY), Some(5));
+    }
+}
+
+#[test]
+fn date_that_returns_after_a_short_step_back_moves_no_restore() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    world.restore_at(&world.bytes(), "2027-03-31T23:30:00Z");
+    world.advance_to("2027-04-01T02:00:00Z").set_date("2027-04-01T01:00:00Z");
+    world.set_date("2027-04-01T02:00:00Z");
+    assert_eq!(world.advance_to("2027-05-01T00:00:00Z").invoiced(APRIL), Some(0));
+}
+
+#[test]
+fn restore_marks_a_policy_whose_backup_has_only_balances() {
+    let mut world = world(billed(vec![credit()]));
+    world.restore_at(&world.bytes(), "2027-04-10T00:00:00Z");
+    assert_eq!([APRIL, MAY].map(|month| world.lost(month)), [vec![Lost::Restored], vec![]]);
 }
 
 #[test]

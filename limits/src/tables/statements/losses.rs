@@ -35,6 +35,13 @@ impl EndRanges {
     pub fn meet(&self, span: EndRange) -> bool {
         self.iter().any(|range| range.meets(span))
     }
+
+    /// Lets the range that ends last go on to this end.
+    pub fn extend_latest(&mut self, last: u64) {
+        if let Some(latest) = self.0.iter_mut().max_by_key(|range| range.last) {
+            latest.last = latest.last.max(last);
+        }
+    }
 }
 
 /// What the limits with one name have lost.
