@@ -48,11 +48,20 @@ impl Year {
         // After a leap, a seller accepts to wait for all reservations from that time.
         let may_wait = now < self.leaped_to + DAY + HOUR && !self.ledger.reservations.is_empty();
         let is_open = may_wait || now < span.by || held.any(|&page| self.ledger.pages[page].key.end <= span.by);
-        let is_fair = (is_open || statement.pending.is_empty()) && (!is_kept || statement.lost.is_empty());
+        let is_fair = (is_open || statement.pending.is_empty())
+            && (!is_kept || statement.lost.is_empty() || self.is_lost_by_estimated_end(span));
         let has_reasons = !statement.pending.is_empty() || !statement.lost.is_empty();
         self.findings.require(Sentence::QuietMonthIsComplete, is_fair && statement.complete != has_reasons, || {
             format!("complete {}, pending {:?}, lost {:?}", statement.complete, statement.pending, statement.lost)
         });
+    }
+
+    /// The end of a disturbed month may have been estimated before the clocks went forward, which puts it an hour into the next.
+    fn is_lost_by_estimated_end(&mut self, span: &Span) -> bool {
+        let month_before = span.after - self.ledger.price_list.cycle.month_start(span.after, -1);
+        span.after == self.quiet_from
+            && month_before % DAY == DAY - HOUR
+            && self.api.statement(&Span { after: span.after + HOUR, ..span.clone() }).lost.is_empty()
     }
 
     /// Whether the accounts surely keep all monthly periods that have ended since `span` began.
