@@ -68,10 +68,12 @@ impl Observation {
             }
             let mut then_and_now = before.answers.get(place).into_iter().flatten().zip(answers);
             let is_lifted = then_and_now.any(|pair| pair == (&Answer::Limited, &Answer::Unlimited));
-            // A binding that is not enforced reports that instead of the warning about rules.
+            // A binding that is not enforced reports that instead of the warning about rules. A route that has lost its
+            // binding has an Event instead.
+            let key = super::key("HTTPRoute", team, route);
             let mut bound = before.bindings.iter().filter(|it| is_bound(it)).peekable();
-            let was_reported = step.routes_with_entry.contains(&super::key("HTTPRoute", team, route))
-                && bound.peek().is_some()
+            let was_reported = step.routes_with_entry.contains(&key)
+                && (bound.peek().is_some() || before.warned.contains(&(key, "NoQuotaBinding".into())))
                 && bound.all(|it| enforced(&it["status"])["status"] == "False");
             if step.adds_policy && is_lifted && !was_reported && !before.has_warned_of_rules(team, route) {
                 return Err(format!("a new policy has lifted the quota of {place:?}"));
