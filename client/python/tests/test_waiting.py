@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-
 import pytest
 
 from quorate import Unavailable
@@ -11,13 +9,17 @@ from quorate._nodes import Nodes
 from quorate._steps import Event, Failure, Pause, Request, Send, Served
 from quorate._waiting import Wait
 
+from .waiting import clock_at
+
 
 def attempt_times(monkeypatch: pytest.MonkeyPatch, failure: Failure, timeout: float, is_check: bool) -> list[float]:
     """Returns when a call with a long wait sends its requests, if each of them fails."""
     now = 0.0
-    monkeypatch.setattr("quorate._waiting.time", SimpleNamespace(monotonic=lambda: now))
+    for module in ("_steps", "_waiting"):
+        monkeypatch.setattr(f"quorate.{module}.time", clock_at(lambda: now))
     monkeypatch.setattr(Nodes, "awaits_addresses", lambda _: False)
-    request = Request("POST", "/", {"domain": "test", "descriptors": []}, is_check=is_check)
+    path = "/v1/check" if is_check else "/v1/reservations"
+    request = Request("POST", path, {"id": "a", "domain": "test", "descriptors": []}, is_check=is_check)
     steps = Wait(Nodes("http://127.0.0.1:1"), request, timeout).run(600)
     times: list[float] = []
     event: Event = None
@@ -35,12 +37,12 @@ def attempt_times(monkeypatch: pytest.MonkeyPatch, failure: Failure, timeout: fl
             event = failure
 
 
-@pytest.mark.parametrize(("timeout", "second"), [(6, 42), (60, 50)])
+@pytest.mark.parametrize(("timeout", "times"), [(6, [0, 42, 44.001]), (60, [0, 50])])
 def test_check_leaves_a_silent_node_while_its_id_is_kept(
-    monkeypatch: pytest.MonkeyPatch, timeout: float, second: float
+    monkeypatch: pytest.MonkeyPatch, timeout: float, times: list[float]
 ) -> None:
     silence = Failure("silent", may_have_arrived=True, is_timeout=True)
-    assert attempt_times(monkeypatch, silence, timeout, is_check=True)[:2] == [0, second]
+    assert attempt_times(monkeypatch, silence, timeout, is_check=True) == pytest.approx(times)
 
 
 @pytest.mark.parametrize(("code", "last"), [(None, 5), ("not_ready", 60)])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from types import SimpleNamespace
 
 PATIENCE = 60.0
 """Seconds after which a test gives up on something that hangs."""
@@ -20,3 +21,8 @@ def eventually(condition: Callable[[], object]) -> None:
 async def until(condition: Callable[[], object]) -> None:
     """As `eventually`, while other tasks run."""
     await asyncio.to_thread(eventually, condition)
+
+
+def clock_at(seconds: Callable[[], float]) -> SimpleNamespace:
+    """Returns a replacement for the module `time`, for tests that skip their waits."""
+    return SimpleNamespace(**{**vars(time), "monotonic": seconds, "clock_gettime": lambda _: seconds()})

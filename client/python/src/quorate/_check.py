@@ -28,7 +28,7 @@ OnUnavailable = Literal["deny", "allow", "raise"]
 WAIT_MAX = 30 * 86400.0
 """Longer waits, such as `math.inf`, count as this. The timers of some systems take little more."""
 REPEAT_MAX = 50.0
-"""Seconds for which a report is repeated at most. Without an account, nodes forget its id after a minute."""
+"""Seconds for which a report, or a check with an id, is repeated at most. Nodes may forget its id after a minute."""
 
 
 def decide_alone(error: Unavailable, choice: OnUnavailable, hits: int) -> Decision:
@@ -116,7 +116,7 @@ def check(
         if body in slow:
             left = yield from turn("slow", left)
             request = replace(request, is_slow=slow.lacks_quorum())
-        reply = yield from call(nodes, request, left)
+        reply = yield from call(nodes, request, min(left, REPEAT_MAX) if request.has_short_lived_id else left)
         decision, _ = read_decision(reply, hits)
     except Unavailable as error:
         if error.may_have_happened:

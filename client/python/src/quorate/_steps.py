@@ -21,6 +21,8 @@ T = TypeVar("T")
 
 RETRY_PAUSE = 0.2
 """Seconds between two rounds through all nodes."""
+ID_KEPT = 55.0
+"""Nodes remember the id of a check or report for a minute, so a later repetition could be charged again."""
 NO_ANSWER = frozenset({408, 500, 502, 503, 504})
 """Statuses after which another node may still answer."""
 ROLE = "quorate-role"
@@ -78,6 +80,11 @@ class Request:
         if len(content) > bytes_max:
             raise Unencodable(f"it has {len(content)} bytes; give at most {bytes_max}, and hash long keys")
         object.__setattr__(self, "content", content)
+
+    @property
+    def has_short_lived_id(self) -> bool:
+        """Whether it is safe to repeat only within `ID_KEPT`."""
+        return self.path in ("/v1/check", "/v1/report") and "id" in (self.body or {})
 
     def with_wait(self, seconds: float) -> Request:
         """Lets the node keep its answer back. The request must have a body or a query."""
@@ -246,6 +253,7 @@ class Attempts:
     code: str | None = None
     """It holds for all of them. Most codes promise that nothing was changed, but only for their own attempt."""
     may_have_happened: bool = False
+    began_at: float = field(default_factory=now)
 
     def add(self, may_have_arrived: bool, code: str | None) -> None:
         if not may_have_arrived:
@@ -256,6 +264,10 @@ class Attempts:
             self.code = None
         self.may_have_arrived = True
         self.may_have_happened |= code not in NODE_CODES and code not in FULL_CODES
+
+    def may_have_lost_id(self, request: Request) -> bool:
+        """Whether nodes may have charged the request, and forgotten its id since."""
+        return request.has_short_lived_id and self.may_have_happened and now() > self.began_at + ID_KEPT
 
     def error(self, reason: str, kind: type[Unavailable] = Unavailable) -> Unavailable:
         return kind(reason, may_have_happened=self.may_have_happened, code=self.code)
@@ -316,6 +328,7 @@ def attempt(
     timeout: float,
     is_waiting: bool = False,
     is_alone: bool = False,
+    earlier: Attempts | None = None,
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure.
 
@@ -339,9 +352,9 @@ def attempt(
     )
     event = yield send
     if isinstance(event, HandedBack) and event.is_slow and not send.is_slow:
-        event = yield from _resend(replace(send, is_slow=True), event.left)
+        event = yield from _resend(request, replace(send, is_slow=True), event.left, earlier)
     if isinstance(event, HandedBack):
-        event = yield from _resend(replace(send, is_alone=True), event.left)
+        event = yield from _resend(request, replace(send, is_alone=True), event.left, earlier)
     if not isinstance(event, Reply):
         nodes.avoid(node)
         return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
@@ -358,11 +371,14 @@ def attempt(
     return event
 
 
-def _resend(send: Send, left: float) -> Steps[Event]:
+def _resend(request: Request, send: Send, left: float, earlier: Attempts | None) -> Steps[Event]:
     """Sends a check again that no combined request has charged."""
     if left <= 0:
         return Failure(f"{send.url}: timed out before the check was sent", may_have_arrived=False, is_timeout=True)
     left = yield from turn("slow", left)
+    if earlier and earlier.may_have_lost_id(request):
+        reason = "it waited so long behind other checks that it could be charged twice"
+        raise _not_sent(Failure(reason, may_have_arrived=False, is_overload=True))
     return (yield replace(send, connect_timeout=min(send.connect_timeout, left), timeout=left, at=now()))
 
 
@@ -393,7 +409,7 @@ def call(
         share = max(left - wait_left, timeout / ATTEMPTS_MIN) / min(len(order) - i, ATTEMPTS_MIN)
         patience = min(share + wait_left, left) if request.is_repeatable else left
         try:
-            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, is_alone=has_timed_out)
+            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, has_timed_out, attempts)
         except Unavailable as error:
             reasons[str(error)], kind = None, type(error)
             break
@@ -406,7 +422,7 @@ def call(
         attempts.add(outcome.may_have_arrived, outcome.code)
         has_timed_out |= outcome.is_timeout
         deadline += outcome.stalled
-        if attempts.may_have_happened and not request.is_repeatable:
+        if (attempts.may_have_happened and not request.is_repeatable) or attempts.may_have_lost_id(request):
             effect = "taken effect" if request.method == "DELETE" else "been charged"
             reason = f"{outcome.reason}. The request may have {effect}, so it was not repeated"
             # A healthy node hangs up on a client that stalls for long before it has sent its request.

@@ -29,8 +29,6 @@ ROUND_MIN = 1.0
 """Keeps a denial that comes immediately from causing a busy loop."""
 QUEUE_EARLY = 30.0
 """How many seconds before its quota returns a call joins the queue of a node."""
-ID_KEPT = 55.0
-"""Nodes remember the id of a check for a minute, so a later repetition could be charged again."""
 CHECK_ROUND_MAX = 40.0
 """Leaves a check time to ask a second node within `ID_KEPT`. It must exceed `QUEUE_EARLY`."""
 CHECK_ATTEMPT_MAX = 50.0
@@ -68,13 +66,12 @@ class Wait:
 
     def _round(self, end: float) -> Steps[Reply]:
         """Unlike `call`, it returns to nodes that have failed, because all of them may restart during one wait."""
-        start = time.monotonic()
         attempts = Attempts()
         undecided: Reply | None = None
         reason = ""
         kind = Unavailable
         late_attempts = 0
-        failing_since = start
+        failing_since = time.monotonic()
         while late_attempts < ATTEMPTS_MIN:
             try:
                 timeout = yield from turn("ask", self._timeout)
@@ -82,7 +79,7 @@ class Wait:
                 reason, kind = reason or str(error), type(error)
                 break
             yield from self._find_leader(end)
-            if self._request.is_check and attempts.may_have_happened and time.monotonic() > start + ID_KEPT:
+            if attempts.may_have_lost_id(self._request):
                 break
             wait = max(end - time.monotonic(), WAIT_MIN)
             share = timeout / ATTEMPTS_MIN
