@@ -14,6 +14,8 @@ def test(trial: Trial, request: pytest.FixtureRequest, tmp_path_factory: pytest.
     if trial not in ERRORS:
         selected = [item.callspec.params["trial"] for item in request.session.items if item.module is request.module]
         trials = [each for each in selected if each.topic is trial.topic]
+        if trial.topic.get("clusterPerLibrary"):
+            trials = [each for each in trials if each.library == trial.library]
         ERRORS.update(dict.fromkeys(trials, RuntimeError("the topic did not run; read the error of its first test")))
         directory = tmp_path_factory.mktemp(trial.topic["name"])
         with start_nodes(trial.topic["cluster"], trial.topic.get("release"), directory) as nodes:

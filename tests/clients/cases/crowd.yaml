@@ -1,5 +1,7 @@
 cluster: three nodes
 fault: kill the leader
+# Otherwise the checks of a fast library would time out while a slow one is still starting its own.
+clusterPerLibrary: true
 cases:
 - name: of 10000 concurrent checks exactly 1000 are admitted while the leader is killed
   client: {nodes: [leader, follower-1, follower-2], timeoutMs: 120000}
