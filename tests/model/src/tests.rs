@@ -3,10 +3,13 @@ use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorate_limits::feature_level::{LATEST, RESERVATIONS};
-use quorate_limits::{Batch, Date};
+use quorate_limits::{
+    Algorithm, Batch, Date, Enforcement, KeyMatch, Limit, LimitValues, OnUnavailable, Policy, PolicyName,
+    PolicyOptions, QuotaOverride, Request, ValueMatch,
+};
 
 use crate::generator::Generator;
-use crate::{Event, History, Violation};
+use crate::{Event, History, SECOND, Violation};
 
 /// Long enough for several changes of each policy. Reservations stay in the model's lists, so longer ones are slower.
 const HISTORY_STEPS: u64 = 200;
@@ -126,9 +129,50 @@ fn run_into_an_expiring_override(seed: u64) -> u64 {
     for _ in 0..30 {
         let hits = generator.hits().try_into().unwrap();
         history.decide(&generator.request(hits)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-        history.wait(crate::SECOND / 10).unwrap();
+        history.wait(SECOND / 10).unwrap();
     }
     history.model.count(Event::BlockOutlastsOverride)
+}
+
+#[test]
+fn request_that_fits_only_under_an_expiring_override_starts_a_block_and_has_no_retry_time() {
+    let start = Date::from_seconds(1_800_000_000);
+    let name = PolicyName { namespace: "default".to_owned(), name: "p".to_owned() };
+    let limit = Limit {
+        name: "one".to_owned(),
+        algorithm: Algorithm::FixedWindow,
+        limit: 10,
+        window_ns: 60 * SECOND,
+        burst: 10,
+        calendar: None,
+        soft: false,
+        unit: None,
+        block_ns: 600 * SECOND,
+    };
+    let expiring = QuotaOverride {
+        name: name.clone(),
+        policy: name.name.clone(),
+        expires_at: Some(Date::from_seconds(start.seconds() + 120)),
+        limits: vec![LimitValues { name: limit.name.clone(), limit: Some(100), ..LimitValues::default() }],
+        matches: vec![KeyMatch { key: "client_id".to_owned(), value: ValueMatch::Any }],
+        priority: 0,
+    };
+    let policy = Policy {
+        name,
+        domain: "default".to_owned(),
+        matches: Vec::new(),
+        count_by: vec!["client_id".to_owned()],
+        limits: vec![limit],
+        overrides: Vec::new(),
+        enforcement: Enforcement::Enforce,
+        on_unavailable: OnUnavailable::Deny,
+        options: PolicyOptions::default(),
+    };
+    let request = |hits| Request { hits, ..Request::of_client("a") };
+    let mut history = History::given(vec![policy], vec![expiring], start).unwrap();
+    assert!(history.decide(&request(80)).unwrap().admitted);
+    let state = history.decide(&request(50)).unwrap().policies[0].limits[0];
+    assert_eq!((state.blocked_seconds, state.retry_ns), (600, u64::MAX));
 }
 
 /// Feature level 2 has known defects, so it shows that the model and its generator find them.

@@ -23,7 +23,9 @@ impl Model {
     /// Checks which blocks a decision has started, and follows them.
     pub(super) fn start_blocks(&mut self, lines: &[Line], decision: &Decision) -> Checked {
         let mut checked = BTreeSet::new();
-        for (line, state) in lines.iter().zip(&decision.limits) {
+        let hopeless: Vec<bool> =
+            lines.iter().map(|line| line.limit.block_ns > 0 && self.could_never_fit(lines, decision, line)).collect();
+        for ((line, state), is_hopeless) in lines.iter().zip(&decision.limits).zip(hopeless) {
             if line.limit.block_ns == 0 || !checked.insert(line.key) {
                 continue;
             }
@@ -35,7 +37,7 @@ impl Model {
             // With several overrides for one counter, it is open by which of them nothing must be left.
             let is_denied =
                 if self.is_partial { !certain.contains(&false) } else { certain.contains(&true) || state.exceeded };
-            let is_spared = self.is_waiting || self.could_never_fit(lines, decision, line);
+            let is_spared = self.is_waiting || is_hopeless;
             if state.blocked_seconds > 0 {
                 self.ensure_of(line, !is_spared && possible.contains(&true), "blocks without a reason", state)?;
                 self.blocks.insert(line.key, self.now + line.limit.block_ns);
@@ -77,7 +79,12 @@ impl Model {
         lines.iter().zip(&decision.limits).enumerate().any(|(at, (other, state))| {
             // Under an override that expires, such a request has a retry time.
             let is_too_large = other.limit.block_ns > 0 && self.needed(&lines[..=at]) > other.view.capacity;
-            (other.is_enforced || other.key.0 == line.key.0) && (state.retry_ns == u64::MAX || is_too_large)
+            // A request that fits only under an override has no retry time once its own block outlasts that override.
+            let new_block_ns = if self.blocked_ns(other) == 0 { u64::from(state.blocked_seconds) * SECOND } else { 0 };
+            let is_cut_off =
+                self.expires_in(&other.charge).is_some_and(|span| span <= new_block_ns && new_block_ns > 0);
+            let has_no_retry = state.retry_ns == u64::MAX && !is_cut_off;
+            (other.is_enforced || other.key.0 == line.key.0) && (has_no_retry || is_too_large)
         })
     }
 
