@@ -568,6 +568,12 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
+    /// A new counter that is charged after an edit, at the same cluster time, has only the new terms. Before, it could keep the
+    /// earlier ones too, and a reset then left hits for reservations that only the earlier window counts.
+    pub const fn orders_charges_after_edits(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
     /// Snapshots have version 6.
     pub const fn has_snapshot_version_6(self) -> bool {
         self.0 >= EVERYDAY

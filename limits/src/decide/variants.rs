@@ -40,7 +40,10 @@ impl<'a> DecisionContext<'a> {
                 && (is_overridden || !label.is_overridden())
                 && !row.edits.may_affect(ClusterTime(value.words.0[0]))
         };
+        // A plain counter has only its instant, which would not show that it was charged after the edit.
+        let is_at_an_edit = row.edits.may_affect(self.now) && self.level.orders_charges_after_edits();
         (!is_overridden || has_plain_terms())
+            && !is_at_an_edit
             && charge.hits >= 0
             && stored.is_none_or(is_plain)
             && !row.edits.has_inherited(self.now)

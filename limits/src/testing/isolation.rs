@@ -1,8 +1,8 @@
-//! Ways in which one client could affect another. Each test has the wrong result of feature level 3 beside the right one.
+//! Ways in which one client could affect another. Each test has the wrong result of an earlier feature level beside the right one.
 
 use super::combinations::{DAY, of};
 use super::{SECOND, World, client, limit, policy, policy_name, quota_override, request, settings};
-use crate::base::level::{EXACT_COMBINATIONS, LATEST};
+use crate::base::level::{EXACT_COMBINATIONS, INVOICES, LATEST};
 use crate::reservations::tests::ten_seconds;
 use crate::{
     Algorithm, Attempt, Command, Consistency, KeyMatch, Lease, LimitValues, OnExpiry, Outcome, Owner, Policy,
@@ -165,6 +165,24 @@ fn reservation_in_a_deleted_policy_keeps_nothing_from_a_reset() {
         world.remaining("a")
     });
     assert_eq!(results, [0, 10]);
+}
+
+#[test]
+fn reservation_at_the_instant_of_an_edit_keeps_nothing_for_the_earlier_window() {
+    let sliding = |seconds| Policy {
+        limits: vec![limit("minute", Algorithm::SlidingWindow, 10, seconds * SECOND)],
+        ..policy("p")
+    };
+    let results = [INVOICES, LATEST].map(|level| {
+        let mut world = world(&sliding(60), level);
+        world.put_overrides(vec![quota_override("a", "p", 10)]);
+        world.pass(SECOND).put(sliding(10));
+        assert!(world.reserve(1, "a", 3));
+        assert!(world.pass(52 * SECOND).admits(&client("a", 1)));
+        reset(&mut world, &client("a", 0));
+        world.remaining("a")
+    });
+    assert_eq!(results, [9, 10]);
 }
 
 #[test]
