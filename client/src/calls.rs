@@ -25,7 +25,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
 /// An announced time is rounded down to a millisecond, and so are the timers of nodes.
 const ROUNDING: Duration = Duration::from_millis(2);
-/// Nodes remember the id of a check for a minute, so a later repetition could be charged again.
+/// Nodes remember the id of a check or report for a minute, so a later repetition could be charged again.
 const ID_KEPT: Duration = Duration::from_secs(55);
 /// A waiting check leaves a silent node in time to ask another one within [`ID_KEPT`].
 const CHECK_ATTEMPT_MAX: Duration = Duration::from_secs(50);
@@ -235,7 +235,7 @@ impl<'a> Attempts<'a> {
             if call.waits_for_quota() {
                 Box::pin(find_leader(transport, self.domain, within / 4, end - within)).await;
                 now = Instant::now();
-                if call.purpose == Purpose::Check && self.unanswered.may_have_happened && now > start + ID_KEPT {
+                if self.may_have_lost_id(start) {
                     break;
                 }
             }
@@ -281,6 +281,9 @@ impl<'a> Attempts<'a> {
         let wait = self.call.wait.unwrap_or_default();
         let start = Instant::now();
         for node in nodes {
+            if self.may_have_lost_id(start) {
+                break;
+            }
             let wait = if self.call.waits_for_quota() { wait.saturating_sub(start.elapsed()) } else { wait };
             let failure = self.attempt(node, wait, within + wait).await?;
             self.unanswered.note(failure);
@@ -290,6 +293,13 @@ impl<'a> Attempts<'a> {
             }
         }
         Continue(())
+    }
+
+    /// Whether nodes may have charged a call that began at `start`, and forgotten its id since.
+    fn may_have_lost_id(&self, start: Instant) -> bool {
+        matches!(self.call.purpose, Purpose::Check | Purpose::Report)
+            && self.unanswered.may_have_happened
+            && start.elapsed() > ID_KEPT
     }
 
     /// The node to ask next, as soon as the names of the endpoints are resolved.
@@ -475,6 +485,46 @@ impl From<Unanswered> for CodedError {
 mod tests {
     use super::*;
     use crate::wait::CHECK_ROUND_MAX;
+    use crate::{Check, Client, Report};
+
+    /// How many of three silent nodes get a call of a client that waits 40 s for each.
+    async fn nodes_asked_in_order(call: impl AsyncFnOnce(Client) -> bool) -> u32 {
+        let (arrival, mut arrivals) = tokio::sync::mpsc::unbounded_channel();
+        let mut builder = Client::builder().in_order().deadline(Duration::from_secs(40));
+        for _ in 0..3 {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            builder = builder.endpoint(format!("http://{}", listener.local_addr().unwrap()));
+            let arrival = arrival.clone();
+            let stay_silent = async move || {
+                arrival.send(()).unwrap();
+                std::future::pending::<()>().await;
+            };
+            let router = axum::Router::new().route("/v1/{route}", axum::routing::post(stay_silent));
+            tokio::spawn(axum::serve(listener, router).into_future());
+        }
+        let mut call = std::pin::pin!(call(builder.build().unwrap()));
+        let mut asked = 0;
+        loop {
+            tokio::select! {
+                is_decided = &mut call => {
+                    assert!(!is_decided);
+                    return asked;
+                }
+                _ = arrivals.recv() => asked += 1,
+            }
+            tokio::time::pause();
+            tokio::time::advance(Duration::from_secs(41)).await;
+            tokio::time::resume();
+        }
+    }
+
+    #[tokio::test]
+    async fn check_and_report_in_order_reach_no_node_after_their_id_is_forgotten() {
+        let check = async |client: Client| client.check(Check::client("a").exactly_once()).await.is_ok();
+        assert_eq!(nodes_asked_in_order(check).await, 2);
+        let report = async |client: Client| client.report(Report::client("a")).await.is_ok();
+        assert_eq!(nodes_asked_in_order(report).await, 2);
+    }
 
     #[test]
     fn waiting_check_leaves_a_silent_node_while_its_id_is_kept() {

@@ -241,7 +241,7 @@ impl ClientBuilder {
 
     /// Uses the endpoints in their order instead of in turns, as suits a program that a person waits for. Requests stay
     /// with a node until it fails. A request is then sent to each other node once, and each of them has the whole
-    /// [deadline](Self::deadline).
+    /// [deadline](Self::deadline). A check or report that may have been charged is not sent again after 55 s.
     pub fn in_order(mut self) -> Self {
         self.is_in_order = true;
         self

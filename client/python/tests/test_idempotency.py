@@ -11,7 +11,7 @@ from quorate import Decision, Unavailable
 from quorate._check import check, report
 from quorate._nodes import Nodes
 from quorate._slow_checks import SlowChecks
-from quorate._steps import Event, Failure, HandedBack, Pause, Send, Served, Steps, Turn
+from quorate._steps import Event, Failure, HandedBack, Pause, Reply, Send, Served, Steps, Turn
 from quorate._warnings import Warnings
 from quorate.errors import Overloaded
 
@@ -80,6 +80,27 @@ def test_paused_process_does_not_repeat_a_request_and_blames_no_node(
         run.take(steps(5), run.hang_up_during_a_pause)
     assert run.sent_at == [0]
     assert raised.value.may_have_happened
+
+
+def test_report_is_not_repeated_after_a_suspension_that_stops_the_timers(
+    run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._steps.time.monotonic", lambda: run.now % 70)
+    with pytest.raises(Overloaded):
+        run.take(report_steps(5), run.hang_up_during_a_pause)
+    assert run.sent_at == [0]
+
+
+def test_admission_by_a_policy_is_the_answer_if_a_pause_ends_the_repetitions(run: Run) -> None:
+    def fail_open(send: Send) -> Event:
+        if len(run.sent_at) > 1:
+            return run.hang_up_during_a_pause(send)
+        return Reply(send, 200, {}, b'{"admitted":true,"limits":[],"unavailable":true}')
+
+    with pytest.raises(StopIteration) as ended:
+        run.take(check_steps(5), fail_open)
+    assert ended.value.value.is_unavailable
+    assert run.sent_at == [0, 0]
 
 
 @pytest.mark.parametrize(("queue_seconds", "sent_at"), [(10, [0, 0, 10, 10]), (70, [0, 0])])

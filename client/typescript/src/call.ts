@@ -248,7 +248,10 @@ export class Call {
     if (!this.spec.isRepeatable) return leftMs;
     const waitMs = this.#waitLeftMs(now);
     const attemptMs = Math.min(waitMs + Math.max((leftMs - waitMs) / 2, FAIR_TIME_MS), leftMs);
-    return this.#isWaitingCheck ? Math.min(attemptMs, CHECK_ATTEMPT_MAX_MS) : attemptMs;
+    if (!this.#isWaitingCheck) return attemptMs;
+    // Otherwise a slow connection could deliver a repetition after the nodes have forgotten its id.
+    const lastEnd = this.#failures.mayHaveHappened ? this.#startedAt + ID_KEPT_MS + NODE_TIMEOUT_MS : Infinity;
+    return Math.min(attemptMs, CHECK_ATTEMPT_MAX_MS, lastEnd - now);
   }
 
   /** Only a node knows whether the policies fail open, so it must answer before the attempt gives up. */

@@ -164,6 +164,15 @@ test("check is not lost on a connection that the node has just closed", async (t
   assert.ok((await check).admitted);
 });
 
+test("repetition of a waiting check ends before its id is forgotten", async (t) => {
+  const node = await fakeNode(t);
+  const client = clientOf(t, node.url, { timeoutMs: 60_000 });
+  const clock = virtualClock(t);
+  const { error, ms } = await clock.measure(client.check("a", { waitMs: 40_000 }));
+  assert.equal(error.mayHaveHappened, true);
+  assert.ok(ms > 55_000 && ms < 60_000, `${ms} ms`);
+});
+
 test("waiting check is repeated after silence while its id is kept", async (t) => {
   const node = await fakeNode(t);
   const client = new Client(node.url, { timeoutMs: 40_000 });

@@ -7,6 +7,7 @@ answer. `_step_loop` takes the steps: with `_transport` in threads, and with `_a
 from __future__ import annotations
 
 import json
+import math
 import re
 import sys
 import time
@@ -23,6 +24,7 @@ RETRY_PAUSE = 0.2
 """Seconds between two rounds through all nodes."""
 ID_KEPT = 55.0
 """Nodes remember the id of a check or report for a minute, so a later repetition could be charged again."""
+LOST_ID = "this process was paused or busy for so long that a repetition could be charged twice"
 NO_ANSWER = frozenset({408, 500, 502, 503, 504})
 """Statuses after which another node may still answer."""
 ROLE = "quorate-role"
@@ -265,9 +267,13 @@ class Attempts:
         self.may_have_arrived = True
         self.may_have_happened |= code not in NODE_CODES and code not in FULL_CODES
 
+    def seconds_to_repeat(self, request: Request) -> float:
+        """For how long the request can still be sent again without being charged twice."""
+        return self.began_at + ID_KEPT - now() if request.has_short_lived_id and self.may_have_happened else math.inf
+
     def may_have_lost_id(self, request: Request) -> bool:
         """Whether nodes may have charged the request, and forgotten its id since."""
-        return request.has_short_lived_id and self.may_have_happened and now() > self.began_at + ID_KEPT
+        return self.seconds_to_repeat(request) <= 0
 
     def error(self, reason: str, kind: type[Unavailable] = Unavailable) -> Unavailable:
         return kind(reason, may_have_happened=self.may_have_happened, code=self.code)
@@ -377,8 +383,7 @@ def _resend(request: Request, send: Send, left: float, earlier: Attempts | None)
         return Failure(f"{send.url}: timed out before the check was sent", may_have_arrived=False, is_timeout=True)
     left = yield from turn("slow", left)
     if earlier and earlier.may_have_lost_id(request):
-        reason = "it waited so long behind other checks that it could be charged twice"
-        raise _not_sent(Failure(reason, may_have_arrived=False, is_overload=True))
+        raise earlier.error(LOST_ID, Overloaded)
     return (yield replace(send, connect_timeout=min(send.connect_timeout, left), timeout=left, at=now()))
 
 
@@ -399,6 +404,10 @@ def call(
     # A combined request lasts as long as its most patient check, so it could outlast the next attempt too.
     has_timed_out = False
     for i, node in enumerate(order):
+        if attempts.may_have_lost_id(request):
+            # The timeout of such a request is shorter, so this process was paused. That must not fail open.
+            reasons[LOST_ID], kind = None, Overloaded
+            break
         left = deadline - time.monotonic()
         if left <= 0:
             break
@@ -417,12 +426,13 @@ def call(
             if not is_worth_repeating(nodes, request, outcome):
                 return outcome if undecided is None or outcome.is_decision else undecided
             undecided = outcome
+            attempts.add(may_have_arrived=True, code=None)
             continue
         reasons[outcome.reason] = None
         attempts.add(outcome.may_have_arrived, outcome.code)
         has_timed_out |= outcome.is_timeout
         deadline += outcome.stalled
-        if (attempts.may_have_happened and not request.is_repeatable) or attempts.may_have_lost_id(request):
+        if attempts.may_have_happened and not request.is_repeatable:
             effect = "taken effect" if request.method == "DELETE" else "been charged"
             reason = f"{outcome.reason}. The request may have {effect}, so it was not repeated"
             # A healthy node hangs up on a client that stalls for long before it has sent its request.
@@ -460,7 +470,7 @@ def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "e
             try:
                 return (yield from call(nodes, request, deadline - time.monotonic(), attempts=attempts))
             except Unavailable:
-                if deadline - time.monotonic() <= RETRY_PAUSE:
+                if deadline - time.monotonic() <= RETRY_PAUSE or attempts.may_have_lost_id(request):
                     raise
             yield Pause(RETRY_PAUSE)
             yield from turn(purpose, deadline - time.monotonic())

@@ -88,7 +88,8 @@ class Wait:
             sent = self._request.with_wait(wait)
             patience = min(wait + share, CHECK_ATTEMPT_MAX) if sent.is_check else wait + share
             sent_at = time.monotonic()
-            outcome = yield from attempt(self._nodes, node, sent, share, patience, is_waiting=True, is_alone=True)
+            connect = min(share, attempts.seconds_to_repeat(sent))
+            outcome = yield from attempt(self._nodes, node, sent, connect, patience, is_waiting=True, is_alone=True)
             late_attempts += time.monotonic() >= end
             if isinstance(outcome, Reply):
                 if not is_worth_repeating(self._nodes, sent, outcome):

@@ -240,8 +240,8 @@ class Client:
     ) -> Decision:
         """Charges what was already spent to every limit, whatever is left of it.
 
-        The report is repeated until `timeout`, and counts once. Then it raises `Unavailable`, whatever `on_unavailable`
-        says. If no limit takes it, `is_recorded` of the result is false.
+        The report is repeated until `timeout`, at most for 50 s, and counts once. Then it raises `Unavailable`,
+        whatever `on_unavailable` says. If no limit takes it, `is_recorded` of the result is false.
 
         Args:
             descriptors: as for `check`.
