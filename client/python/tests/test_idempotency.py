@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from quorate import Decision, Unavailable
-from quorate._check import check, report
+from quorate._check import check, report, waiting_check
 from quorate._nodes import Nodes
 from quorate._slow_checks import SlowChecks
 from quorate._steps import Event, Failure, HandedBack, Pause, Reply, Send, Served, Steps, Turn
@@ -114,3 +114,19 @@ def test_check_that_was_handed_back_is_not_repeated_after_a_long_queue(
         run.take(check_steps(30), lambda _: events.pop(0))
     assert run.sent_at == sent_at
     assert raised.value.may_have_happened
+
+
+def test_repetition_of_a_waiting_check_connects_only_while_its_id_is_kept(
+    run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate._waiting.time", clock_at(lambda: run.now))
+    monkeypatch.setattr(Nodes, "awaits_addresses", lambda _: False)
+    connected_by = []
+
+    def stay_silent(send: Send) -> Event:
+        connected_by.append(run.now + send.connect_timeout)
+        return run.stay_silent(send)
+
+    with pytest.raises(Unavailable):
+        run.take(waiting_check(Nodes(URLS[0]), Warnings(), BODY, "raise", timeout=60, wait=40), stay_silent)
+    assert connected_by == [20, 55]

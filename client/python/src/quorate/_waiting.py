@@ -79,7 +79,8 @@ class Wait:
                 reason, kind = reason or str(error), type(error)
                 break
             yield from self._find_leader(end)
-            if attempts.may_have_lost_id(self._request):
+            seconds_to_repeat = attempts.seconds_to_repeat(self._request)
+            if seconds_to_repeat <= 0:
                 break
             wait = max(end - time.monotonic(), WAIT_MIN)
             share = timeout / ATTEMPTS_MIN
@@ -88,7 +89,8 @@ class Wait:
             sent = self._request.with_wait(wait)
             patience = min(wait + share, CHECK_ATTEMPT_MAX) if sent.is_check else wait + share
             sent_at = time.monotonic()
-            connect = min(share, attempts.seconds_to_repeat(sent))
+            # Otherwise a slow connection could deliver a repetition after the nodes have forgotten its id.
+            connect = min(share, seconds_to_repeat)
             outcome = yield from attempt(self._nodes, node, sent, connect, patience, is_waiting=True, is_alone=True)
             late_attempts += time.monotonic() >= end
             if isinstance(outcome, Reply):
