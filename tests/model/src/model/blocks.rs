@@ -81,9 +81,9 @@ impl Model {
             let is_too_large = other.limit.block_ns > 0 && self.needed(&lines[..=at]) > other.view.capacity;
             // A request that fits only under an override has no retry time once its own block outlasts that override.
             let new_block_ns = if self.blocked_ns(other) == 0 { u64::from(state.blocked_seconds) * SECOND } else { 0 };
-            let is_cut_off =
+            let outlasts_override =
                 self.expires_in(&other.charge).is_some_and(|span| span <= new_block_ns && new_block_ns > 0);
-            let has_no_retry = state.retry_ns == u64::MAX && !is_cut_off;
+            let has_no_retry = state.retry_ns == u64::MAX && !outlasts_override;
             (other.is_enforced || other.key.0 == line.key.0) && (has_no_retry || is_too_large)
         })
     }
