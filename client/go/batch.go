@@ -15,11 +15,12 @@ const (
 
 // A batch has the checks of one combined request. combiner.mu guards it until done is closed.
 type batch struct {
-	checks   [][]byte  // their bodies; nil for one whose caller has left before isSent
-	onSent   []func()  // the onConnection of each check
-	size     int       // of all checks that were added, with a comma for each
-	answerBy time.Time // the latest of the checks; zero if one of them has none
-	waiting  int       // callers that have not left
+	checks   [][]byte      // their bodies; nil for one whose caller has left before isSent
+	onSent   []func()      // the onConnection of each check
+	isLate   []func() bool // the isTooLate of each check
+	size     int           // of all checks that were added, with a comma for each
+	answerBy time.Time     // the latest of the checks; zero if one of them has none
+	waiting  int           // callers that have not left
 
 	cancel    context.CancelFunc // ends the request; nil while the batch is collecting
 	isSent    bool
@@ -40,9 +41,20 @@ func (b *batch) add(check outgoing) int {
 	}
 	b.checks = append(b.checks, check.body)
 	b.onSent = append(b.onSent, check.onConnection)
+	b.isLate = append(b.isLate, check.isTooLate)
 	b.size += len(check.body) + 1
 	b.waiting++
 	return len(b.checks) - 1
+}
+
+// isTooLate needs no lock, because it runs after fill.
+func (b *batch) isTooLate() bool {
+	for i, isLate := range b.isLate {
+		if isLate != nil && b.checks[i] != nil && isLate() {
+			return true
+		}
+	}
+	return false
 }
 
 func (b *batch) isFull() bool { return len(b.checks) >= batchChecksMax || b.size >= batchBytesMax }

@@ -40,11 +40,17 @@ func (c *call) waitsForQuota() bool { return c.wait > 0 && c.canFailOpen() }
 
 func (c *call) isWaitingCheck() bool { return c.wait > 0 && c.operation == OperationCheck }
 
+// hasShortLivedID reports whether it may have an id that nodes remember for only a minute.
+func (c *call) hasShortLivedID() bool {
+	return c.repeatable && (c.operation == OperationCheck || c.operation == OperationReport)
+}
+
 // attempts is a call in progress, with what its attempts have shown so far.
 type attempts struct {
 	client   *Client
 	call     call
 	schedule schedule
+	idExpiry *idExpiry // counted from the first attempt that may take effect
 
 	cause           error   // of the most telling failure
 	code            string  // holds for all attempts that may have arrived
@@ -54,7 +60,7 @@ type attempts struct {
 	isClusterFull   bool    // by the latest answer
 	failedNodes     []*node // those that have failed by themselves, not by a timeout
 	hasTimedOut     bool    // an attempt has used up its time
-	wasCrowdedOut   bool    // an attempt has timed out in the queue of a node that decided others
+	wasCrowdedOut   bool    // an attempt was too late, or has timed out in the queue of a node that decided others
 
 	failedOpen        *answer // the latest answer in which the policies have failed open
 	hasFailedOpenLate bool    // it came at the announced time, so a new leader may be about to decide
@@ -68,9 +74,14 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 		if call.waitsForQuota() {
 			t.findLeader(ctx)
 			now = time.Now()
-			if call.operation == OperationCheck && t.mayHaveHappened && now.Sub(t.schedule.start) > idKept {
-				break
+		}
+		if call.hasShortLivedID() && !t.mayHaveHappened {
+			t.idExpiry = newIDExpiry(now, c.wallTime)
+		} else if t.idExpiry.hasPassed() {
+			if t.idExpiry.wasSuspended() {
+				t.cause, t.wasCrowdedOut = errTooLate, true
 			}
+			break
 		}
 		choice := c.nodes.choose(now, !c.config.DisableLeaderPreference || call.waitsForQuota())
 		if choice.foundOverdue && call.canFailOpen() {
@@ -133,6 +144,11 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	}
 
 	now := time.Now()
+	if errors.Is(err, errTooLate) {
+		t.wasCrowdedOut = true
+		t.recordFailure(asUnavailable(err), nil, now)
+		return nil
+	}
 	// A node may answer a little before the announced time.
 	isLate := !out.answerBy.IsZero() && now.Sub(start) >= out.answerBy.Sub(start)*9/10
 	t.hasTimedOut = t.hasTimedOut || isLate || !now.Before(end)
@@ -163,6 +179,9 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 
 func (t *attempts) outgoing(now time.Time) outgoing {
 	out := outgoing{path: t.call.path, body: t.call.body, lane: t.call.lane}
+	if t.idExpiry != nil {
+		out.isTooLate = t.idExpiry.hasPassed
+	}
 	if t.call.withWait != nil {
 		wait := t.schedule.waitLeft(now)
 		out.path, out.body = t.call.withWait(wait)

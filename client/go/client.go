@@ -43,6 +43,7 @@ type clientState struct {
 	nodes    *nodes
 	outage   *outage
 	flood    flood
+	wallTime func() time.Time // A test replaces it to suspend the machine.
 
 	open  context.Context // ends with Close, and bounds the work in the background
 	close context.CancelFunc
@@ -74,7 +75,7 @@ func NewWithOptions(config Config, options Options) (*Client, error) {
 		return nil, err
 	}
 
-	state := &clientState{config: config, observer: options.Observe, warnings: warnings, nodes: nodes}
+	state := &clientState{config: config, observer: options.Observe, warnings: warnings, nodes: nodes, wallTime: wallTime}
 	state.open, state.close = context.WithCancel(context.Background())
 	state.outage = newOutage(state.open, config, nodes, warnings)
 	if options.Token != nil || options.RootCAs != nil {

@@ -162,7 +162,7 @@ func (n *node) flush() {
 func (n *node) sendBatch(ctx context.Context, b *batch, lane lane) {
 	body := b.blankBody()
 	b.answer, b.err = n.exchange(ctx, outgoing{
-		path: checkPath, body: body, lane: lane, answerBy: b.answerBy,
+		path: checkPath, body: body, lane: lane, answerBy: b.answerBy, isTooLate: b.isTooLate,
 		onConnection: func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -27,6 +27,9 @@ type outgoing struct {
 
 	// onConnection, if set, runs once a connection is ready, and may still fill the body.
 	onConnection func()
+	// isTooLate, if set, runs next, because the process may be paused at any time before. Nothing is
+	// sent if it returns true.
+	isTooLate func() bool
 }
 
 // exchange sends a request and decodes the response. Its errors are [*UnavailableError]s.
@@ -46,12 +49,22 @@ func (n *node) exchange(ctx context.Context, out outgoing) (*answer, error) {
 // none of it was written, so nothing is charged twice.
 func (n *node) roundTrip(ctx context.Context, out outgoing) (*answer, error) {
 	mayHaveArrived := false
+	var refuse context.CancelCauseFunc
+	if out.isTooLate != nil {
+		ctx, refuse = context.WithCancelCause(ctx)
+		defer refuse(nil)
+	}
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { mayHaveArrived = false },
-		GotConn: func(httptrace.GotConnInfo) {
+		GotConn: func(info httptrace.GotConnInfo) {
 			mayHaveArrived = true
 			if out.onConnection != nil {
 				out.onConnection()
+			}
+			if out.isTooLate != nil && out.isTooLate() {
+				mayHaveArrived = false
+				refuse(errTooLate)
+				info.Conn.Close() // net/http begins to write even if the context has ended.
 			}
 		},
 	})

@@ -16,8 +16,6 @@ const (
 	roundMin = time.Second
 	// queueEarly is how long before its quota returns a call joins the queue of a node.
 	queueEarly = 30 * time.Second
-	// Nodes remember the id of a check for a minute, so a later repetition could be charged again.
-	idKept = 55 * time.Second
 	// These leave a check time to ask a second node within idKept. A round must exceed queueEarly.
 	checkRoundMax   = 40 * time.Second
 	checkAttemptMax = 50 * time.Second

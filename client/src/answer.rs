@@ -36,6 +36,8 @@ pub(crate) struct Answer {
 pub(crate) enum Failure {
     /// No byte of the request reached the node.
     NotSent(String),
+    /// The request was not sent, because nodes may have forgotten its id, or one that was combined with it.
+    TooLate,
     Unknown(String),
     /// The node answered with an error of its own.
     Undecided(String, Box<Answer>),
@@ -115,6 +117,7 @@ impl Failure {
     /// A copy without the stream of its answer.
     pub fn copy(&self) -> Self {
         match self {
+            Self::TooLate => Self::TooLate,
             Self::NotSent(reason) => Self::NotSent(reason.clone()),
             Self::Unknown(reason) => Self::Unknown(reason.clone()),
             Self::Undecided(reason, answer) => Self::Undecided(reason.clone(), Box::new(answer.copy())),

@@ -9,11 +9,13 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::activity::{Activity, Flood};
 use crate::answer::{Answer, FULL_CODES, Failure};
+use crate::clock::Deadline;
 use crate::connection::announced_time;
 use crate::hook::Hook;
 use crate::nodes::Node;
 use crate::probes::{Prober, Sign, ask_overdue, find_leader};
 use crate::request::{Call, Purpose};
+use crate::request_body::TooLate;
 use crate::throttle::Throttle;
 use crate::transport::{Attempt, Progress, Transport};
 use crate::{CodedError, Error, OnUnavailable};
@@ -129,6 +131,9 @@ struct Attempts<'a> {
     has_timed_out: bool,
     /// A node has ended the call, because the cluster has no space for it.
     is_cluster_full: bool,
+    /// [`ID_KEPT`] after the first attempt that may take effect, if the call has a short-lived id.
+    send_by: Option<Deadline>,
+    start: Instant,
 }
 
 /// A step of an attempt. It raises a suspicion if it is dropped unfinished, also because its caller has given up:
@@ -157,6 +162,8 @@ impl<'a> Attempts<'a> {
             progress: Progress::default(),
             has_timed_out: false,
             is_cluster_full: false,
+            send_by: None,
+            start: Instant::now(),
         }
     }
 
@@ -175,7 +182,7 @@ impl<'a> Attempts<'a> {
         if self.caller.activity.is_closed() && self.call.purpose != Purpose::FollowUp {
             return Err(Error::Closed);
         }
-        let now = Instant::now();
+        let now = self.start;
         let _in_flight = self.call.purpose.is_decided().then(|| self.caller.flood.begin());
         let outage = self.prober().map(|prober| prober.outage.begin_call(now));
         let ending = match outage {
@@ -192,6 +199,7 @@ impl<'a> Attempts<'a> {
             self.unanswered.reasons.push(FLOODED.to_owned());
         }
         let ending = ending.unwrap_or_else(|| {
+            self.unanswered.is_own_overload = false;
             let failure = if self.progress.may_be_sent { Failure::Unknown } else { Failure::NotSent };
             self.unanswered.note(failure(KNOWN_OUTAGE.to_owned()));
             Ok(None)
@@ -230,14 +238,10 @@ impl<'a> Attempts<'a> {
         let left = || end.saturating_duration_since(Instant::now());
         let mut pause = PAUSE_MIN;
         let mut failures = 0;
-        let start = now;
         while now < end {
             if call.waits_for_quota() {
                 Box::pin(find_leader(transport, self.domain, within / 4, end - within)).await;
                 now = Instant::now();
-                if self.may_have_lost_id(start) {
-                    break;
-                }
             }
             let failure = match self.next_node(now, end).await {
                 Ok(node) => {
@@ -281,9 +285,6 @@ impl<'a> Attempts<'a> {
         let wait = self.call.wait.unwrap_or_default();
         let start = Instant::now();
         for node in nodes {
-            if self.may_have_lost_id(start) {
-                break;
-            }
             let wait = if self.call.waits_for_quota() { wait.saturating_sub(start.elapsed()) } else { wait };
             let failure = self.attempt(node, wait, within + wait).await?;
             self.unanswered.note(failure);
@@ -293,13 +294,6 @@ impl<'a> Attempts<'a> {
             }
         }
         Continue(())
-    }
-
-    /// Whether nodes may have charged a call that began at `start`, and forgotten its id since.
-    fn may_have_lost_id(&self, start: Instant) -> bool {
-        matches!(self.call.purpose, Purpose::Check | Purpose::Report)
-            && self.unanswered.may_have_happened
-            && start.elapsed() > ID_KEPT
     }
 
     /// The node to ask next, as soon as the names of the endpoints are resolved.
@@ -328,6 +322,15 @@ impl<'a> Attempts<'a> {
 
     /// Sends the call to one node. It continues with a failure after which another attempt may help.
     async fn attempt(&mut self, node: Node, wait: Duration, patience: Duration) -> ControlFlow<Ending, Failure> {
+        if self.call.has_short_lived_id() && !self.unanswered.may_have_happened {
+            self.send_by = Some(Deadline::now().after(ID_KEPT));
+        } else if self.send_by.is_some_and(Deadline::has_passed) {
+            // Only a suspension lets the id expire before the timers say so, and the nodes are not to blame for that.
+            if self.start.elapsed() < ID_KEPT {
+                self.unanswered.note(Failure::TooLate);
+            }
+            return Break(Ok(None));
+        }
         let transport = &self.caller.transport;
         let start = Instant::now();
         let end = start + patience;
@@ -340,7 +343,9 @@ impl<'a> Attempts<'a> {
         let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
         self.progress = Progress::default();
         let progress = &mut self.progress;
-        let attempt = Attempt { node, call: &call, identity: &identity, start, end, wait, may_combine, progress };
+        let send_by = self.send_by;
+        let attempt =
+            Attempt { node, call: &call, identity: &identity, start, end, wait, send_by, may_combine, progress };
         let result = transport.attempt(attempt).await;
         (awaited.prober, self.progress.may_be_sent) = (None, false);
         self.note_sign(&result);
@@ -438,6 +443,10 @@ impl Unanswered {
     fn note(&mut self, failure: Failure) {
         let reason = match failure {
             Failure::NotSent(reason) => reason,
+            Failure::TooLate => {
+                self.is_own_overload = true;
+                TooLate.to_string()
+            }
             Failure::Unknown(reason) => {
                 self.note_arrival(None);
                 reason
@@ -483,47 +492,59 @@ impl From<Unanswered> for CodedError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::wait::CHECK_ROUND_MAX;
-    use crate::{Check, Client, Report};
+    use std::sync::atomic::AtomicU32;
+    use std::sync::atomic::Ordering::Relaxed;
 
-    /// How many of three silent nodes get a call of a client that waits 40 s for each.
-    async fn nodes_asked_in_order(call: impl AsyncFnOnce(Client) -> bool) -> u32 {
-        let (arrival, mut arrivals) = tokio::sync::mpsc::unbounded_channel();
-        let mut builder = Client::builder().in_order().deadline(Duration::from_secs(40));
+    use super::*;
+    use crate::clock::tests::suspend;
+    use crate::wait::CHECK_ROUND_MAX;
+    use crate::{Check, Client, ClientBuilder, Report};
+
+    /// A client of three nodes, and the number of requests that they got. Each fails after a suspension of 30 s.
+    async fn failing_nodes(mut builder: ClientBuilder) -> (Client, Arc<AtomicU32>) {
+        let requests = Arc::new(AtomicU32::new(0));
         for _ in 0..3 {
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
             builder = builder.endpoint(format!("http://{}", listener.local_addr().unwrap()));
-            let arrival = arrival.clone();
-            let stay_silent = async move || {
-                arrival.send(()).unwrap();
-                std::future::pending::<()>().await;
+            let requests = Arc::clone(&requests);
+            let fail = async move |body: String| {
+                if !body.contains("quorate-probe") {
+                    requests.fetch_add(1, Relaxed);
+                    suspend(30);
+                }
+                http::StatusCode::INTERNAL_SERVER_ERROR
             };
-            let router = axum::Router::new().route("/v1/{route}", axum::routing::post(stay_silent));
+            let router = axum::Router::new().route("/v1/{route}", axum::routing::post(fail));
             tokio::spawn(axum::serve(listener, router).into_future());
         }
-        let mut call = std::pin::pin!(call(builder.build().unwrap()));
-        let mut asked = 0;
-        loop {
-            tokio::select! {
-                is_decided = &mut call => {
-                    assert!(!is_decided);
-                    return asked;
-                }
-                _ = arrivals.recv() => asked += 1,
-            }
-            tokio::time::pause();
-            tokio::time::advance(Duration::from_secs(41)).await;
-            tokio::time::resume();
+        (builder.deadline(Duration::from_secs(40)).build().unwrap(), requests)
+    }
+
+    #[tokio::test]
+    async fn check_and_report_reach_no_node_after_their_id_is_forgotten() {
+        for builder in [Client::builder(), Client::builder().in_order()] {
+            let (client, requests) = failing_nodes(builder.on_unavailable(OnUnavailable::Allow)).await;
+            client.check(Check::client("a").exactly_once()).await.unwrap_err();
+            assert_eq!(requests.swap(0, Relaxed), 2);
+            client.report(Report::client("a")).await.unwrap_err();
+            assert_eq!(requests.load(Relaxed), 2);
         }
     }
 
     #[tokio::test]
-    async fn check_and_report_in_order_reach_no_node_after_their_id_is_forgotten() {
-        let check = async |client: Client| client.check(Check::client("a").exactly_once()).await.is_ok();
-        assert_eq!(nodes_asked_in_order(check).await, 2);
-        let report = async |client: Client| client.report(Report::client("a")).await.is_ok();
-        assert_eq!(nodes_asked_in_order(report).await, 2);
+    async fn checks_that_are_delayed_before_they_are_written_are_neither_sent_nor_admitted() {
+        let (client, requests) = failing_nodes(Client::builder()).await;
+        let call = Call::check(&Check::client("a").id("1")).unwrap();
+        let node = client.caller.transport.nodes.next(false).await.unwrap().node;
+        let attempt = async || {
+            let mut attempts = Attempts::new(&client.caller, &call, "");
+            let failure = attempts.attempt(node, Duration::ZERO, Duration::from_secs(40)).await;
+            attempts.unanswered.note(failure.continue_value().unwrap());
+            assert!(attempts.unanswered.is_own_overload && !attempts.unanswered.may_have_happened);
+        };
+        // The first goes alone, and the others share a request.
+        tokio::join!(biased; attempt(), attempt(), attempt(), async { suspend(60) });
+        assert_eq!(requests.load(Relaxed), 0);
     }
 
     #[test]

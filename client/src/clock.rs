@@ -1,4 +1,4 @@
-//! A clock for the ends of locks and reservations, which nodes count while this machine is suspended.
+//! A clock for the ends of locks, reservations and ids, which nodes count while this machine is suspended.
 
 use std::time::Duration;
 
@@ -17,7 +17,10 @@ pub struct Deadline(Duration);
 
 impl Deadline {
     pub(crate) fn now() -> Self {
-        Self(since_boot())
+        let time = since_boot();
+        #[cfg(test)]
+        let time = time + tests::SUSPENDED.get();
+        Self(time)
     }
 
     pub(crate) fn after(self, span: Duration) -> Self {
@@ -26,7 +29,7 @@ impl Deadline {
 
     /// The time left, or zero.
     pub fn remaining(self) -> Duration {
-        self.0.saturating_sub(since_boot())
+        self.0.saturating_sub(Self::now().0)
     }
 
     /// Whether no time is left.
@@ -63,8 +66,19 @@ fn since_boot() -> Duration {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    thread_local! {
+        pub(super) static SUSPENDED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    }
+
+    /// Advances this thread's deadlines but not its timers, as the suspension of a machine does.
+    pub(crate) fn suspend(seconds: u64) {
+        SUSPENDED.set(SUSPENDED.get() + Duration::from_secs(seconds));
+    }
 
     #[test]
     fn remaining_time_shrinks_to_zero() {

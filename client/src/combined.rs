@@ -3,7 +3,6 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use http::{Method, StatusCode};
 use tokio::time::Instant;
 
@@ -15,6 +14,7 @@ use crate::credentials::Identity;
 use crate::nodes::Node;
 use crate::pool::{Pool, Queue};
 use crate::reply::{Reply, split};
+use crate::request_body::RequestBody;
 
 /// Where a collection goes.
 pub(crate) struct Destination {
@@ -43,7 +43,7 @@ impl Destination {
         let result = tokio::select! {
             biased;
             () = poll_fn(|context| poll_abandoned(&mut members, context)) => return,
-            result = self.exchange(&body, end) => result,
+            result = self.exchange(body, end) => result,
             never = self.pool.hold(self.node.address, Some(Queue::Common), turn) => match never {},
         };
         // A node of release 0.3.0 refuses the field `requests`.
@@ -59,7 +59,7 @@ impl Destination {
         }
     }
 
-    async fn exchange(&self, body: &Bytes, end: Instant) -> Result<Answer, Failure> {
+    async fn exchange(&self, body: RequestBody, end: Instant) -> Result<Answer, Failure> {
         let mut request = self.connections.request(self.node, &self.identity, &Method::POST, CHECK_PATH, body)?;
         announce(&mut request, end);
         self.connections.exchange(&self.pool, self.node, request, Expected::PROMPT).await
@@ -87,18 +87,18 @@ impl Destination {
     }
 }
 
-fn combined_body(members: &[Member]) -> Bytes {
+fn combined_body(members: &[Member]) -> RequestBody {
     const START: &[u8] = br#"{"requests":["#;
     const END: &[u8] = b"]}";
-    let length: usize = members.iter().map(|member| member.body.len() + 1).sum();
+    let length: usize = members.iter().map(|member| member.body.bytes.len() + 1).sum();
     let mut body = Vec::with_capacity(START.len() + length + END.len());
     body.extend_from_slice(START);
     for (index, member) in members.iter().enumerate() {
         if index > 0 {
             body.push(b',');
         }
-        body.extend_from_slice(&member.body);
+        body.extend_from_slice(&member.body.bytes);
     }
     body.extend_from_slice(END);
-    body.into()
+    RequestBody { bytes: body.into(), send_by: members.iter().filter_map(|member| member.body.send_by).min() }
 }

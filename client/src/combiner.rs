@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -18,6 +17,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::clock::response_by;
 use crate::reply::Reply;
+use crate::request_body::RequestBody;
 
 /// A group is sent when it has this many checks, or no room for the bytes of the next one.
 const CHECKS_MAX: usize = 256;
@@ -61,7 +61,7 @@ struct Members {
 
 /// A collected check, and the way to its caller.
 pub(crate) struct Member {
-    pub body: Bytes,
+    pub body: RequestBody,
     /// When its attempt ends.
     pub end: Instant,
     pub reply: oneshot::Sender<Reply>,
@@ -103,10 +103,15 @@ pub(crate) enum Expired {
 
 impl Combiner {
     /// Takes a check with this body and token, whose `attempt` begins now.
-    pub fn enter(self: Arc<Self>, body: &Bytes, authorization: Option<&HeaderValue>, attempt: Range<Instant>) -> Entry {
+    pub fn enter(
+        self: Arc<Self>,
+        body: RequestBody,
+        authorization: Option<&HeaderValue>,
+        attempt: Range<Instant>,
+    ) -> Entry {
         let Range { start: now, end } = attempt;
         let mut state = self.0.lock();
-        if body.len() > BYTES_MAX || state.suspended_until.is_some_and(|until| now < until) {
+        if body.bytes.len() > BYTES_MAX || state.suspended_until.is_some_and(|until| now < until) {
             return Entry::Single(None);
         }
         while state.flights.pop_front_if(|(_, start)| now >= *start + FLIGHT_AGE_MAX).is_some() {}
@@ -116,7 +121,7 @@ impl Combiner {
             return Entry::Single(Some(Flight { combiner: self, number }));
         }
         let open = state.open.as_ref().filter(|group| group.authorization.as_ref() == authorization);
-        if let Some((ticket, is_full)) = open.and_then(|group| group.join(body, end)) {
+        if let Some((ticket, is_full)) = open.and_then(|group| group.join(&body, end)) {
             if is_full {
                 state.close();
             }
@@ -124,7 +129,7 @@ impl Combiner {
         }
         state.close();
         let (sender, reply) = oneshot::channel();
-        let members = Members { list: vec![Member { body: body.clone(), end, reply: sender }], bytes: body.len() };
+        let members = Members { bytes: body.bytes.len(), list: vec![Member { body, end, reply: sender }] };
         let group = Group { authorization: authorization.cloned(), members: Mutex::new(members), due: Notify::new() };
         let group = Arc::new(group);
         state.open = Some(Arc::clone(&group));
@@ -152,13 +157,13 @@ impl State {
 
 impl Group {
     /// Adds a check if there is room for it, and says whether the group is full then.
-    fn join(self: &Arc<Self>, body: &Bytes, end: Instant) -> Option<(Ticket, bool)> {
+    fn join(self: &Arc<Self>, body: &RequestBody, end: Instant) -> Option<(Ticket, bool)> {
         let mut members = self.members.lock();
-        if members.bytes + body.len() > BYTES_MAX {
+        if members.bytes + body.bytes.len() > BYTES_MAX {
             return None;
         }
         let (sender, reply) = oneshot::channel();
-        members.bytes += body.len();
+        members.bytes += body.bytes.len();
         members.list.push(Member { body: body.clone(), end, reply: sender });
         Some((Ticket { group: Arc::clone(self), reply }, members.list.len() >= CHECKS_MAX))
     }
@@ -227,13 +232,16 @@ mod tests {
     use std::sync::LazyLock;
     use std::task::Waker;
 
+    use bytes::Bytes;
+
     use super::*;
 
     /// The time stands still, however slow the machine is.
     static NOW: LazyLock<Instant> = LazyLock::new(Instant::now);
 
     fn enter(combiner: &Arc<Combiner>, body: &str) -> Entry {
-        Arc::clone(combiner).enter(&Bytes::from(body.to_owned()), None, *NOW..*NOW)
+        let body = RequestBody { bytes: body.to_owned().into(), send_by: None };
+        Arc::clone(combiner).enter(body, None, *NOW..*NOW)
     }
 
     /// A combiner with a request in flight.
@@ -263,7 +271,7 @@ mod tests {
     }
 
     fn bodies(collection: Collection) -> Vec<Bytes> {
-        collection.take().0.into_iter().map(|member| member.body).collect()
+        collection.take().0.into_iter().map(|member| member.body.bytes).collect()
     }
 
     #[test]
@@ -282,7 +290,7 @@ mod tests {
     fn no_check_is_collected_behind_a_request_that_is_kept_waiting() {
         let (combiner, old) = busy();
         let later = *NOW + FLIGHT_AGE_MAX;
-        let enter = || Arc::clone(&combiner).enter(&Bytes::new(), None, later..later);
+        let enter = || Arc::clone(&combiner).enter(RequestBody::default(), None, later..later);
         let young = enter();
         assert!(matches!(young, Entry::Single(Some(_))));
         drop(old);
@@ -307,8 +315,9 @@ mod tests {
     #[test]
     fn check_with_another_token_begins_another_group() {
         let (combiner, _flight) = busy();
-        let enter =
-            |token| Arc::clone(&combiner).enter(&Bytes::new(), Some(&HeaderValue::from_static(token)), *NOW..*NOW);
+        let enter = |token| {
+            Arc::clone(&combiner).enter(RequestBody::default(), Some(&HeaderValue::from_static(token)), *NOW..*NOW)
+        };
         let (_ticket, old) = first(enter("old"));
         let _same = further(enter("old"));
         let (_ticket, new) = first(enter("new"));
@@ -326,7 +335,7 @@ mod tests {
         assert!(!is_ready(collection.abandoned()));
         collection.due().await;
         let (members, _flight) = collection.take();
-        assert_eq!(members.iter().map(|member| &member.body).collect::<Vec<_>>(), ["sent"]);
+        assert_eq!(members.iter().map(|member| &member.body.bytes).collect::<Vec<_>>(), ["sent"]);
         assert_eq!(sent.reply(Instant::now()).await.err(), Some(Expired::Sent));
 
         let (ticket, collection) = first(enter(&combiner, "dropped"));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Method, Request};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Limited};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::runtime::Handle;
@@ -20,6 +20,7 @@ use crate::credentials::Identity;
 use crate::nodes::{Node, Nodes, Role};
 use crate::origin::Origin;
 use crate::pool::{Pool, Route};
+use crate::request_body::{RequestBody, TooLate};
 use crate::{Error, tls};
 
 /// Longer than any response of a node. The longest is the list of its policies.
@@ -108,8 +109,8 @@ impl Connections {
         identity: &Identity,
         method: &Method,
         path: &str,
-        body: &Bytes,
-    ) -> Result<Request<Full<Bytes>>, Failure> {
+        body: RequestBody,
+    ) -> Result<Request<RequestBody>, Failure> {
         let scheme = if self.origin.is_tls { "https" } else { "http" };
         let uri = match node.address {
             Some(address) => format!("{scheme}://{address}{path}"),
@@ -123,8 +124,7 @@ impl Connections {
         if let Some(authorization) = &identity.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        let request = request.body(Full::new(body.clone()));
-        request.map_err(|error| Failure::NotSent(format!("{path:?} is not a valid path: {error}")))
+        request.body(body).map_err(|error| Failure::NotSent(format!("{path:?} is not a valid path: {error}")))
     }
 
     /// Sends a request, and reads the whole response, unless it is a success that is streamed.
@@ -132,7 +132,7 @@ impl Connections {
         &self,
         pool: &Pool,
         node: Node,
-        request: Request<Full<Bytes>>,
+        request: Request<RequestBody>,
         expected: Expected,
     ) -> Result<Answer, Failure> {
         let sent = Deadline::now();
@@ -140,6 +140,9 @@ impl Connections {
             self.nodes.sent(node, Instant::now());
         }
         let response = pool.send(request).await;
+        if response.as_ref().is_err_and(|error| causes(error).any(<dyn std::error::Error>::is::<TooLate>)) {
+            return Err(Failure::TooLate);
+        }
         if !response.as_ref().is_err_and(|error| is_timeout(error)) {
             self.nodes.heard(node);
         }
@@ -205,8 +208,14 @@ pub(crate) fn announce<B>(request: &mut Request<B>, end: Instant) {
 
 /// Whether the connection failed because nothing came back, and not because it was refused or reset.
 fn is_timeout(error: &(dyn std::error::Error + 'static)) -> bool {
-    let mut causes = std::iter::successors(Some(error), |error| (*error).source());
-    causes.any(|cause| cause.downcast_ref::<io::Error>().is_some_and(|cause| cause.kind() == io::ErrorKind::TimedOut))
+    causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>()).any(|io| io.kind() == io::ErrorKind::TimedOut)
+}
+
+/// An error, and then each of its sources.
+fn causes<'a>(
+    error: &'a (dyn std::error::Error + 'static),
+) -> impl Iterator<Item = &'a (dyn std::error::Error + 'static)> {
+    std::iter::successors(Some(error), |error| (*error).source())
 }
 
 /// An error with what caused it: hyper's own text leaves that out.

@@ -40,7 +40,7 @@
 //   pool  # the connections of one runtime
 //   combiner  # which checks share a request
 //   reply  # each check's part of a combined response
-//   answer  # what one node responded
+//   answer request_body  # what one node responded; a body that is not sent too late
 //   credential_files nodes report settlement
 //     # files that are read again; which node is next; what was spent; what a reservation used
 //   check hook notice origin tls  # what to ask; what the hook gets; what happens to a lock; endpoints; trusted CAs
@@ -89,6 +89,7 @@ mod probes;
 mod reply;
 mod report;
 mod request;
+mod request_body;
 mod reservation;
 mod reset;
 mod settlement;

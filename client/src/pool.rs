@@ -9,9 +9,7 @@ use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use http::Request;
-use http_body_util::Full;
 use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::{Connect, HttpConnector};
 use hyper_util::client::legacy::{Client, ResponseFuture};
@@ -24,6 +22,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::combiner::Combiner;
 use crate::nodes::NODES_MAX;
+use crate::request_body::RequestBody;
 
 /// How many requests are sent to a node at a time from each [`Queue`]. Each takes a connection, and many processes may
 /// open only 1024 files.
@@ -64,7 +63,7 @@ pub(crate) enum Queue {
 }
 
 type QueueOfNode = (Option<SocketAddr>, Queue);
-type Sender = Box<dyn Fn(Request<Full<Bytes>>) -> ResponseFuture + Send + Sync>;
+type Sender = Box<dyn Fn(Request<RequestBody>) -> ResponseFuture + Send + Sync>;
 
 /// Connections that are retired together. When this is dropped, each of them closes after its last response.
 struct Generation {
@@ -152,7 +151,7 @@ impl Pool {
         Arc::clone(all.entry(node).or_default())
     }
 
-    pub fn send(&self, request: Request<Full<Bytes>>) -> ResponseFuture {
+    pub fn send(&self, request: Request<RequestBody>) -> ResponseFuture {
         let mut generation = self.generation.lock();
         if Instant::now() >= generation.end {
             *generation = Generation::new(&self.route, &self.tls);
@@ -207,7 +206,7 @@ fn tcp(connect_timeout: Duration) -> HttpConnector {
 }
 
 fn pooled(connector: impl Connect + Clone + Send + Sync + 'static) -> Sender {
-    let client: Client<_, Full<Bytes>> = Client::builder(TokioExecutor::new())
+    let client: Client<_, RequestBody> = Client::builder(TokioExecutor::new())
         .pool_timer(TokioTimer::new())
         .pool_idle_timeout(IDLE_TIMEOUT)
         .pool_max_idle_per_host(REQUESTS_MAX)
@@ -240,7 +239,7 @@ mod tests {
         let path = folder.path().join("socket");
         let listener = UnixListener::bind(&path).unwrap();
         let pool = Pool::new(&Route::Socket(path), &Arc::new(crate::tls::config(&[]).unwrap()));
-        let send = || tokio::spawn(pool.send(Request::get("http://node/").body(Full::default()).unwrap()));
+        let send = || tokio::spawn(pool.send(Request::get("http://node/").body(RequestBody::default()).unwrap()));
         let test = async {
             let in_flight = send();
             let mut old = BufReader::new(listener.accept().await.unwrap().0);

@@ -87,7 +87,9 @@ impl Sign {
         let answer = match result {
             Ok(answer) => answer,
             Err(Failure::Undecided(_, answer) | Failure::Declined(_, answer)) => answer,
-            Err(Failure::NotSent(_) | Failure::Unknown(_) | Failure::FailedOpen(_)) => return Self::Undecided,
+            Err(Failure::NotSent(_) | Failure::TooLate | Failure::Unknown(_) | Failure::FailedOpen(_)) => {
+                return Self::Undecided;
+            }
         };
         if answer.has_decision() {
             Self::Decided

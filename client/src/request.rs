@@ -129,6 +129,11 @@ impl Call {
         self.purpose.is_decided() && !self.is_prompt()
     }
 
+    /// Whether it may have an id that nodes remember for only a minute.
+    pub(crate) fn has_short_lived_id(&self) -> bool {
+        self.is_repeatable && matches!(self.purpose, Purpose::Check | Purpose::Report)
+    }
+
     pub(crate) fn is_waiting_check(&self) -> bool {
         self.purpose == Purpose::Check && !self.is_prompt()
     }

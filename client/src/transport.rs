@@ -8,7 +8,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::time::{Instant, timeout_at};
 
 use crate::answer::{Answer, FULL_CODES, Failure, NODE_CODES};
-use crate::clock::response_by;
+use crate::clock::{Deadline, response_by};
 use crate::combined::Destination;
 use crate::combiner::{Entry, Expired};
 use crate::connection::{Connections, Expected, announce};
@@ -17,6 +17,7 @@ use crate::nodes::{Node, Nodes};
 use crate::pool::Queue;
 use crate::reply::Reply;
 use crate::request::{Call, Purpose};
+use crate::request_body::RequestBody;
 
 /// The way to all nodes of a client.
 pub(crate) struct Transport {
@@ -37,6 +38,8 @@ pub(crate) struct Attempt<'a> {
     pub end: Instant,
     /// How much of its time the node may spend waiting.
     pub wait: Duration,
+    /// See [`RequestBody::send_by`].
+    pub send_by: Option<Deadline>,
     pub may_combine: bool,
     /// The caller also needs it if it drops the attempt.
     pub progress: &'a mut Progress,
@@ -54,7 +57,8 @@ pub(crate) struct Progress {
 impl Transport {
     /// Sends a request to one node when it is its turn. A check may share it with others.
     pub async fn attempt(&self, attempt: Attempt<'_>) -> Result<Answer, Failure> {
-        let Attempt { node, call, identity, start, end, wait, may_combine, progress } = attempt;
+        let Attempt { node, call, identity, start, end, wait, send_by, may_combine, progress } = attempt;
+        let body = || RequestBody { bytes: call.body.clone(), send_by };
         let connections = self.connections_to(node)?;
         let name = || connections.name(node);
         let busy = || Failure::NotSent(format!("{} has not answered this client's earlier requests", name()));
@@ -63,7 +67,7 @@ impl Transport {
         let pool = connections.pool(&identity.tls);
         let is_check = call.purpose == Purpose::Check;
         let entry = if may_combine && is_check {
-            pool.combiner(node.address).enter(&call.body, identity.authorization.as_ref(), start..end)
+            pool.combiner(node.address).enter(body(), identity.authorization.as_ref(), start..end)
         } else {
             Entry::Single(None)
         };
@@ -97,7 +101,7 @@ impl Transport {
         // A check that was handed back has been waiting for the cluster.
         progress.was_queued_long = queue == Some(Queue::Common) && start.elapsed() > (end - start) / 2;
         let turn = turn.map_err(|_| busy())?;
-        let mut request = connections.request(node, identity, &call.method, &call.path, &call.body)?;
+        let mut request = connections.request(node, identity, &call.method, &call.path, body())?;
         if is_check {
             announce(&mut request, end - wait);
         }
@@ -122,7 +126,8 @@ impl Transport {
         end: Instant,
     ) -> Result<Answer, Failure> {
         let connections = self.connections_to(node)?;
-        let mut request = connections.request(node, identity, &call.method, &call.path, &call.body)?;
+        let body = RequestBody { bytes: call.body.clone(), send_by: None };
+        let mut request = connections.request(node, identity, &call.method, &call.path, body)?;
         request.headers_mut().extend(header);
         let pool = connections.pool(&identity.tls);
         let result = timeout_at(end, connections.exchange(&pool, node, request, Expected::PROMPT)).await;
@@ -149,6 +154,7 @@ impl Transport {
         match &result {
             Ok(answer) => self.nodes.succeeded(node, answer.role),
             Err(Failure::FailedOpen(_) | Failure::Undecided(..)) => self.nodes.undecided(node),
+            Err(Failure::TooLate) => {}
             Err(_) => self.nodes.failed(node),
         }
         result

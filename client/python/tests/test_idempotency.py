@@ -1,21 +1,27 @@
-"""A check or report is repeated only while nodes remember its id. The tests take its steps, on a clock of their own."""
+"""A check or report is repeated only while nodes remember its id. The tests have a clock of their own."""
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Any
 
 import pytest
 
 from quorate import Decision, Unavailable
 from quorate._check import check, report, waiting_check
+from quorate._combined import combine
+from quorate._http import Exchange
 from quorate._nodes import Nodes
 from quorate._slow_checks import SlowChecks
 from quorate._steps import Event, Failure, HandedBack, Pause, Reply, Send, Served, Steps, Turn
 from quorate._warnings import Warnings
 from quorate.errors import Overloaded
 
-from .waiting import clock_at
+from .either_client import Connect, also_in_trio
+from .gate import Gate
+from .waiting import PATIENCE, clock_at
 
 URLS = [f"http://127.0.0.1:{port}" for port in (1, 2, 3)]
 BODY = {"domain": "test", "descriptors": [], "hits": 1, "id": "a"}
@@ -91,6 +97,18 @@ def test_report_is_not_repeated_after_a_suspension_that_stops_the_timers(
     assert run.sent_at == [0]
 
 
+def test_waiting_check_is_neither_repeated_nor_admitted_after_a_suspension(
+    run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Nodes, "awaits_addresses", lambda _: False)
+    steps = waiting_check(Nodes(URLS[0]), Warnings(), BODY, "allow", timeout=60, wait=40)
+    monkeypatch.setattr("quorate._waiting.time", clock_at(lambda: 0))
+    with pytest.raises(StopIteration) as ended:
+        run.take(steps, run.hang_up_during_a_pause)
+    assert not ended.value.value.admitted
+    assert run.sent_at == [0]
+
+
 def test_admission_by_a_policy_is_the_answer_if_a_pause_ends_the_repetitions(run: Run) -> None:
     def fail_open(send: Send) -> Event:
         if len(run.sent_at) > 1:
@@ -103,30 +121,47 @@ def test_admission_by_a_policy_is_the_answer_if_a_pause_ends_the_repetitions(run
     assert run.sent_at == [0, 0]
 
 
-@pytest.mark.parametrize(("queue_seconds", "sent_at"), [(10, [0, 0, 10, 10]), (70, [0, 0])])
-def test_check_that_was_handed_back_is_not_repeated_after_a_long_queue(
-    run: Run, queue_seconds: float, sent_at: list[float]
-) -> None:
-    run.slow_queue_seconds = queue_seconds
+def test_check_that_was_handed_back_keeps_the_time_of_its_first_attempt(run: Run) -> None:
+    run.slow_queue_seconds = 10
     lost = Failure("closed", may_have_arrived=True)
     events: list[Event] = [lost, HandedBack(left=1, is_slow=False), lost, lost]
-    with pytest.raises(Unavailable) as raised:
-        run.take(check_steps(30), lambda _: events.pop(0))
-    assert run.sent_at == sent_at
-    assert raised.value.may_have_happened
+    send_by = []
 
-
-def test_repetition_of_a_waiting_check_connects_only_while_its_id_is_kept(
-    run: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("quorate._waiting.time", clock_at(lambda: run.now))
-    monkeypatch.setattr(Nodes, "awaits_addresses", lambda _: False)
-    connected_by = []
-
-    def stay_silent(send: Send) -> Event:
-        connected_by.append(run.now + send.connect_timeout)
-        return run.stay_silent(send)
+    def answer(send: Send) -> Event:
+        send_by.append(send.send_by)
+        return events.pop(0)
 
     with pytest.raises(Unavailable):
-        run.take(waiting_check(Nodes(URLS[0]), Warnings(), BODY, "raise", timeout=60, wait=40), stay_silent)
-    assert connected_by == [20, 55]
+        run.take(check_steps(30), answer)
+    assert run.sent_at == [0, 0, 10, 10]
+    assert send_by == [55] * 4
+
+
+def test_combined_request_must_be_sent_in_time_for_each_check() -> None:
+    send = Send(Nodes(URLS).in_order()[0], URLS[0], "POST", b"{}", 1, 1)
+    assert combine([send, replace(send, send_by=55), replace(send, send_by=56)], 1).send_by == 55
+
+
+@also_in_trio
+@pytest.mark.parametrize("wait", [0, 10])
+def test_repetition_that_outlasts_its_id_is_neither_sent_nor_admitted(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch, wait: int
+) -> None:
+    attempts: list[Exchange] = []
+    begin = Exchange.begin
+
+    def note_and_begin(exchange: Exchange, trace: Any) -> dict[str, Any]:
+        if b'"id":"1"' in exchange._step.content:
+            attempts.append(exchange)
+        return begin(exchange, trace)
+
+    # The process is paused when the second attempt has begun, and before it has a connection.
+    monkeypatch.setattr("quorate._steps.time", clock_at(lambda: time.monotonic() + 60 * (len(attempts) > 1)))
+    monkeypatch.setattr(Exchange, "begin", note_and_begin)
+    with Gate("") as gate:
+        checking = connect(gate.url, on_unavailable="allow").check("a", id="1", wait=wait)
+        gate.next().answer(500, {})
+        decision = checking.result(PATIENCE)
+    assert not decision.admitted
+    assert "charged twice" in decision.error
+    assert sum(b'"id":"1"' in arrival._content for arrival in gate.arrivals) == 1

@@ -5,6 +5,7 @@ import { DAY_MS } from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
 import { describeFailure, Failures } from "./failures.js";
 import type { Flood } from "./flood.js";
+import { ID_KEPT_MS, idExpiry } from "./id-expiry.js";
 import type { LeaderSearch } from "./leader.js";
 import {
   codeOf,
@@ -33,9 +34,7 @@ export const FAIR_TIME_MS = 100;
 const HEAD_START_MS = 1000;
 /** Nodes remember an `id` for a minute, and would charge a later repetition again. */
 const REPEAT_MAX_MS = 50_000;
-/** The same for a check that waits, which may have been admitted at any time since it began. */
-const ID_KEPT_MS = 55_000;
-/** A waiting check leaves a silent node in time to ask another one within `ID_KEPT_MS`. */
+/** A waiting check leaves a silent node in time to ask another one while its id is remembered. */
 const CHECK_ATTEMPT_MAX_MS = 50_000;
 /** How long a node waits for a decision, unless the request asks for less. */
 const NODE_TIMEOUT_MS = 3000;
@@ -96,6 +95,8 @@ export class Call {
   #wasCrowdedOut = false;
   /** When the current attempt got a connection. */
   #sentAt: number | undefined;
+  /** Counts from the first attempt that may take effect. Only a check or report that is repeatable has it. */
+  #hasIdExpired: (() => boolean) | undefined;
   #hasReloadedCredentials = false;
   #isClosed = false;
   /** Ends the current attempt or pause. */
@@ -199,8 +200,7 @@ export class Call {
   /** Whether another attempt is safe, and has a chance of a better answer. */
   #mayContinue(now: number): boolean {
     const { mayHaveHappened, wasDeclined, isClusterFull } = this.#failures;
-    const mayBeForgotten = this.#isWaitingCheck && now > this.#startedAt + ID_KEPT_MS;
-    if (mayHaveHappened && mayBeForgotten) return false;
+    if (mayHaveHappened && this.#hasIdExpired?.()) return false;
     if (this.spec.isRepeatable) return !(isClusterFull && this.spec.failsOpen);
     if (mayHaveHappened || isClusterFull) return false;
     return !wasDeclined || this.#cluster.nodes.all.some((node) => node.isHealthy(now));
@@ -221,6 +221,11 @@ export class Call {
         mayHaveHappened,
         code,
       );
+    }
+    // Only a suspension lets the id expire before the timers say so, and the nodes are not to blame for that.
+    if (this.#hasIdExpired?.() && now < this.#startedAt + ID_KEPT_MS) {
+      const text = "this machine was suspended for so long that a repetition could be charged twice";
+      throw new CrowdedOutError(text, mayHaveHappened, code);
     }
     // A flood can cause any failure but a full cluster, so only a known outage admits its calls.
     if (this.#wasCrowdedOut || (this.spec.failsOpen && !isClusterFull && flood.hasAffected(this.#startedAt))) {
@@ -248,10 +253,7 @@ export class Call {
     if (!this.spec.isRepeatable) return leftMs;
     const waitMs = this.#waitLeftMs(now);
     const attemptMs = Math.min(waitMs + Math.max((leftMs - waitMs) / 2, FAIR_TIME_MS), leftMs);
-    if (!this.#isWaitingCheck) return attemptMs;
-    // Otherwise a slow connection could deliver a repetition after the nodes have forgotten its id.
-    const lastEnd = this.#failures.mayHaveHappened ? this.#startedAt + ID_KEPT_MS + NODE_TIMEOUT_MS : Infinity;
-    return Math.min(attemptMs, CHECK_ATTEMPT_MAX_MS, lastEnd - now);
+    return this.#isWaitingCheck ? Math.min(attemptMs, CHECK_ATTEMPT_MAX_MS) : attemptMs;
   }
 
   /** Only a node knows whether the policies fail open, so it must answer before the attempt gives up. */
@@ -278,7 +280,9 @@ export class Call {
       this.#sentAt = performance.now();
       return message.body();
     };
-    return this.#send(sender, { ...message, body, answerBy }, now);
+    const hasShortLivedId = spec.isRepeatable && (spec.purpose === "check" || spec.purpose === "report");
+    if (hasShortLivedId && !this.#failures.mayHaveHappened) this.#hasIdExpired = idExpiry(now);
+    return this.#send(sender, { ...message, body, answerBy, isTooLate: this.#hasIdExpired }, now);
   }
 
   #send(sender: Sender, message: Message, now: number): Promise<Outcome> {
@@ -310,12 +314,13 @@ export class Call {
 
   /**
    * Whether an attempt has timed out during a flood, or in the client's queue while its node decided others or the event
-   * loop was blocked.
+   * loop was blocked, or was too late to be sent.
    */
   #isCrowdedOut(node: Node, outcome: Outcome, answerBy: number | undefined, startedAt: number): boolean {
     const now = performance.now();
     const isDeciding = node.decidedAt > this.#startedAt;
     if (!isReply(outcome) && outcome.kind === "crowded") return isDeciding;
+    if (!isReply(outcome) && outcome.kind === "late") return true;
     const end = startedAt + this.#attemptMs(startedAt);
     const hasTimedOut = isReply(outcome) ? now >= (answerBy ?? end) : outcome.kind === "interrupted" && now >= end;
     const wasQueued = (this.#sentAt ?? now) - startedAt >= Math.min(FAIR_TIME_MS, this.#timeoutMs / 4);
@@ -328,7 +333,7 @@ export class Call {
     const waitMs = this.#waitLeftMs(startedAt);
     this.#tried.push(node);
     this.#failures.add(node, outcome);
-    if (this.#isClosed) return;
+    if (this.#isClosed || (!isReply(outcome) && outcome.kind === "late")) return;
     const isInterrupted = !isReply(outcome) && outcome.kind === "interrupted";
     this.#hasTimedOut ||= isInterrupted;
     // A late abort counts as a failure, so that impatient callers leave a frozen node before it is overdue.

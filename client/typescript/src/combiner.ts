@@ -93,7 +93,17 @@ export class Combiner implements Sender {
       this.#flush();
     };
     const answerBy = latestAnswerBy(waiting);
-    const message: Message = { method: "POST", path: CHECK_PATH, lane: "ordinary", bytes, body, answerBy, isDetached };
+    const isTooLate = () => [...waiting].some((check) => check.message.isTooLate?.());
+    const message: Message = {
+      method: "POST",
+      path: CHECK_PATH,
+      lane: "ordinary",
+      bytes,
+      body,
+      isTooLate,
+      answerBy,
+      isDetached,
+    };
     this.#inFlight.add(request);
     const cancelRequest = this.#node.send(message, (outcome) => {
       if (sent.length > 1) this.#distribute(outcome, sent, waiting);

@@ -73,6 +73,7 @@ export class Exchange {
   }
 
   #write(socket: Socket): void {
+    if (this.#message.isTooLate?.()) this.#fail("late", "it was delayed for so long that it could be charged twice");
     if (this.#isOver) return;
     this.#cancelConnectTimeout?.();
     const now = performance.now();

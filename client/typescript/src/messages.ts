@@ -28,6 +28,8 @@ export interface Message {
   bytes: number;
   /** Called once a connection is ready, so a combined request omits the checks that were cancelled until then. */
   body(): string;
+  /** Called just before `body`, because the process may be paused at any time. If true, nothing is sent. */
+  isTooLate?: (() => boolean) | undefined;
   headers?: Readonly<Record<string, string>>;
   /** When the node should answer at the latest, on the clock of `performance.now()`. */
   answerBy?: number | undefined;
@@ -49,9 +51,9 @@ export interface Reply {
 export interface Failure {
   /**
    * `"rejected"`: the connection was refused or closed. `"interrupted"`: the call stopped waiting. `"crowded"`: the
-   * client's queue is full.
+   * client's queue is full. `"late"`: see `Message.isTooLate`.
    */
-  kind: "rejected" | "interrupted" | "crowded" | "other";
+  kind: "rejected" | "interrupted" | "crowded" | "late" | "other";
   reason: string;
   mayHaveArrived: boolean;
 }

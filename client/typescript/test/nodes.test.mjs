@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import dns from "node:dns/promises";
 import { once } from "node:events";
+import http from "node:http";
 import { test } from "node:test";
 import { Client } from "quorate-client";
 import { virtualClock } from "./clock.mjs";
@@ -164,14 +165,42 @@ test("check is not lost on a connection that the node has just closed", async (t
   assert.ok((await check).admitted);
 });
 
-test("repetition of a waiting check ends before its id is forgotten", async (t) => {
-  const node = await fakeNode(t);
-  const client = clientOf(t, node.url, { timeoutMs: 60_000 });
-  const clock = virtualClock(t);
-  const { error, ms } = await clock.measure(client.check("a", { waitMs: 40_000 }));
-  assert.equal(error.mayHaveHappened, true);
-  assert.ok(ms > 55_000 && ms < 60_000, `${ms} ms`);
-});
+for (const method of ["check", "report"]) {
+  test(`${method} is not repeated after a suspension in which its id was forgotten`, async (t) => {
+    const node = await scriptedNode(t);
+    const client = clientOf(t, node.url, { timeoutMs: 60_000, onUnavailable: "allow" });
+    t.mock.timers.enable({ apis: ["Date"] });
+    const requests = () => node.requests.filter(({ body }) => body.id === "1");
+    node.handle = ({ body }) => {
+      if (body.id === "1") t.mock.timers.tick(30_000);
+      return [500, {}];
+    };
+    const { admitted, error } = await client[method]("a", { hits: 1, id: "1" }).catch((error) => ({ error }));
+    assert.ok(!admitted && error.mayHaveHappened);
+    assert.equal(requests().length, 2);
+  });
+}
+
+for (const combine of [true, false]) {
+  test(`repetition that outlasts its id is neither sent nor admitted, combine: ${combine}`, async (t) => {
+    const node = await scriptedNode(t);
+    const client = clientOf(t, node.url, { timeoutMs: 60_000, onUnavailable: "allow", combine });
+    const clock = virtualClock(t);
+    node.handle = () => [500, {}];
+    const { request } = http;
+    let attempts = 0;
+    // The process is paused when the second attempt has begun, and before it has a connection.
+    t.mock.method(http, "request", (options) => {
+      const isAttempt = options.method === "POST" && !options.headers["quorate-probe"];
+      if (isAttempt && ++attempts === 2) clock.skip(60_000);
+      return request(options);
+    });
+    const { admitted, error } = (await clock.measure(client.check("a", { id: "1" }))).value;
+    assert.equal(admitted, false);
+    assert.match(error.message, /charged twice/);
+    assert.equal(node.requests.filter(({ body }) => body.id === "1").length, 1);
+  });
+}
 
 test("waiting check is repeated after silence while its id is kept", async (t) => {
   const node = await fakeNode(t);

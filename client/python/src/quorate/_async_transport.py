@@ -17,7 +17,7 @@ from ._combiner import Combiner
 from ._connections import Connections
 from ._countdown import TICK_IN_LOOP
 from ._holding import Holding
-from ._http import REQUEST_BEGUN, REQUEST_SENT, TCP_CONNECTED, Exchange, Options, for_one_connection
+from ._http import BODY_BEGUN, REQUEST_BEGUN, REQUEST_SENT, TCP_CONNECTED, Exchange, Options, for_one_connection
 from ._io import Release, Signal, Work
 from ._probes import ask_skipped_nodes
 from ._queues import Places, Queues
@@ -160,6 +160,8 @@ class AsyncTransport:
             elif event == REQUEST_BEGUN:
                 unused_streams.clear()
                 timeout.note_connected()
+            elif event == BODY_BEGUN:
+                exchange.check_age()
             elif event == REQUEST_SENT and step.is_waiting and places:
                 places.note_progress()
                 places.end_turn()

@@ -18,7 +18,8 @@ def combine(checks: Sequence[Send], timeout: float) -> Send:
     content = b'{"requests":[%b]}' % b",".join(check.content for check in checks)
     # If no connection is made, each check must learn that while it has time for another node.
     connect_timeout = min(check.connect_timeout for check in checks)
-    return replace(checks[0], content=content, connect_timeout=connect_timeout, timeout=timeout)
+    send_by = min(check.send_by for check in checks)
+    return replace(checks[0], content=content, connect_timeout=connect_timeout, timeout=timeout, send_by=send_by)
 
 
 def split(checks: Sequence[Send], answer: Reply | Failure) -> Sequence[Outcome]:

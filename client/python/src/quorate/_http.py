@@ -13,7 +13,7 @@ import httpx
 
 from ._credentials import Token, Trust
 from ._nodes import Nodes
-from ._steps import Failure, Reply, Send
+from ._steps import LOST_ID, Failure, Reply, Send, now
 
 REPLY_BYTES_MAX = 16 << 20
 """More than the longest answer of a node, which lists the limits of a request with the most counters."""
@@ -21,12 +21,18 @@ TCP_CONNECTED = "connection.connect_tcp.complete"
 """What httpx reports to `trace` when it has a new socket."""
 REQUEST_BEGUN = "http11.send_request_headers.started"
 """What httpx reports to `trace` when it has a connection, and before it writes to it."""
+BODY_BEGUN = "http11.send_request_body.started"
+"""What httpx reports to `trace` before it writes the body, without which a node charges nothing."""
 REQUEST_SENT = "http11.send_request_body.complete"
 """What httpx reports to `trace` when it has written a request."""
 NEVER_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 """Errors from before the request was sent, so a node cannot have received it."""
 NO_ANSWER_IN_OUTAGE = "no answer arrived"
 """The reason of a request whose call was released."""
+
+
+class TooLateError(httpx.TransportError):
+    """A request was not written, because its `Send.send_by` had passed."""
 
 
 @dataclass(frozen=True)
@@ -90,6 +96,11 @@ class Exchange:
             "extensions": extensions,
         }
 
+    def check_age(self) -> None:
+        """Raises an error if it is too late to write the request. The transports call it at `BODY_BEGUN`."""
+        if now() > self._step.send_by:
+            raise TooLateError(LOST_ID)
+
     def add(self, part: bytes) -> None:
         """Raises an error if the answer is too long or too slow."""
         # A first part that is read late may have arrived in time, while this process was paused.
@@ -111,6 +122,8 @@ class Exchange:
 
     def failure(self, error: httpx.TransportError) -> Failure:
         """Describes an error, and whether the request may have arrived."""
+        if isinstance(error, TooLateError):
+            return Failure(LOST_ID, may_have_arrived=False, is_overload=True)
         is_timeout = isinstance(error, httpx.TimeoutException)
         if not is_timeout:
             self._options.nodes.note_heard(self._step.node)

@@ -119,6 +119,8 @@ class Send:
     at: float = field(default_factory=now)
     wait: float = 0.0
     """How much of `timeout` the node may spend waiting."""
+    send_by: float = math.inf
+    """As `Attempts.send_by`. It is checked at the write, because the process may be paused at any time before."""
 
     @property
     def announced_timeout(self) -> float | None:
@@ -255,7 +257,8 @@ class Attempts:
     code: str | None = None
     """It holds for all of them. Most codes promise that nothing was changed, but only for their own attempt."""
     may_have_happened: bool = False
-    began_at: float = field(default_factory=now)
+    send_by: float = math.inf
+    """The time of `now` after which nodes may have forgotten the request's id."""
 
     def add(self, may_have_arrived: bool, code: str | None) -> None:
         if not may_have_arrived:
@@ -267,13 +270,14 @@ class Attempts:
         self.may_have_arrived = True
         self.may_have_happened |= code not in NODE_CODES and code not in FULL_CODES
 
-    def seconds_to_repeat(self, request: Request) -> float:
-        """For how long the request can still be sent again without being charged twice."""
-        return self.began_at + ID_KEPT - now() if request.has_short_lived_id and self.may_have_happened else math.inf
+    def begin(self, request: Request) -> None:
+        """Notes that an attempt begins. `send_by` counts from the first one that may take effect."""
+        if request.has_short_lived_id and not self.may_have_happened:
+            self.send_by = now() + ID_KEPT
 
-    def may_have_lost_id(self, request: Request) -> bool:
+    def may_have_lost_id(self) -> bool:
         """Whether nodes may have charged the request, and forgotten its id since."""
-        return self.seconds_to_repeat(request) <= 0
+        return self.may_have_happened and now() > self.send_by
 
     def error(self, reason: str, kind: type[Unavailable] = Unavailable) -> Unavailable:
         return kind(reason, may_have_happened=self.may_have_happened, code=self.code)
@@ -334,7 +338,7 @@ def attempt(
     timeout: float,
     is_waiting: bool = False,
     is_alone: bool = False,
-    earlier: Attempts | None = None,
+    send_by: float = math.inf,
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure.
 
@@ -355,12 +359,15 @@ def attempt(
         headers=request.headers,
         undo=request.undo,
         wait=request.wait,
+        send_by=send_by,
     )
     event = yield send
     if isinstance(event, HandedBack) and event.is_slow and not send.is_slow:
-        event = yield from _resend(request, replace(send, is_slow=True), event.left, earlier)
+        event = yield from _resend(replace(send, is_slow=True), event.left)
     if isinstance(event, HandedBack):
-        event = yield from _resend(request, replace(send, is_alone=True), event.left, earlier)
+        event = yield from _resend(replace(send, is_alone=True), event.left)
+    if isinstance(event, Failure) and event.is_overload:
+        return event
     if not isinstance(event, Reply):
         nodes.avoid(node)
         return event if isinstance(event, Failure) else Failure(f"{url}: nothing was sent", may_have_arrived=False)
@@ -377,13 +384,11 @@ def attempt(
     return event
 
 
-def _resend(request: Request, send: Send, left: float, earlier: Attempts | None) -> Steps[Event]:
+def _resend(send: Send, left: float) -> Steps[Event]:
     """Sends a check again that no combined request has charged."""
     if left <= 0:
         return Failure(f"{send.url}: timed out before the check was sent", may_have_arrived=False, is_timeout=True)
     left = yield from turn("slow", left)
-    if earlier and earlier.may_have_lost_id(request):
-        raise earlier.error(LOST_ID, Overloaded)
     return (yield replace(send, connect_timeout=min(send.connect_timeout, left), timeout=left, at=now()))
 
 
@@ -404,7 +409,7 @@ def call(
     # A combined request lasts as long as its most patient check, so it could outlast the next attempt too.
     has_timed_out = False
     for i, node in enumerate(order):
-        if attempts.may_have_lost_id(request):
+        if attempts.may_have_lost_id():
             # The timeout of such a request is shorter, so this process was paused. That must not fail open.
             reasons[LOST_ID], kind = None, Overloaded
             break
@@ -417,8 +422,9 @@ def call(
         # A node that does not answer leaves time for the others.
         share = max(left - wait_left, timeout / ATTEMPTS_MIN) / min(len(order) - i, ATTEMPTS_MIN)
         patience = min(share + wait_left, left) if request.is_repeatable else left
+        attempts.begin(request)
         try:
-            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, has_timed_out, attempts)
+            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, has_timed_out, attempts.send_by)
         except Unavailable as error:
             reasons[str(error)], kind = None, type(error)
             break
@@ -429,6 +435,8 @@ def call(
             attempts.add(may_have_arrived=True, code=None)
             continue
         reasons[outcome.reason] = None
+        if outcome.is_overload:
+            kind = Overloaded
         attempts.add(outcome.may_have_arrived, outcome.code)
         has_timed_out |= outcome.is_timeout
         deadline += outcome.stalled
@@ -470,7 +478,7 @@ def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "e
             try:
                 return (yield from call(nodes, request, deadline - time.monotonic(), attempts=attempts))
             except Unavailable:
-                if deadline - time.monotonic() <= RETRY_PAUSE or attempts.may_have_lost_id(request):
+                if deadline - time.monotonic() <= RETRY_PAUSE or attempts.may_have_lost_id():
                     raise
             yield Pause(RETRY_PAUSE)
             yield from turn(purpose, deadline - time.monotonic())

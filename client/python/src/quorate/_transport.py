@@ -15,7 +15,7 @@ from ._combiner import Combiner
 from ._connections import Connections
 from ._countdown import TICK_IN_THREAD
 from ._holding import Holding
-from ._http import REQUEST_SENT, Exchange, Options
+from ._http import BODY_BEGUN, REQUEST_SENT, Exchange, Options
 from ._io import Release, Signal, Work
 from ._probes import ask_skipped_nodes
 from ._process import start_thread
@@ -89,15 +89,18 @@ class SyncTransport:
 
         def trace(event: str, details: object) -> None:
             connection.follow(event, details)
-            if event == REQUEST_SENT and step.is_waiting and places:
+            if event == BODY_BEGUN:
+                exchange.check_age()
+            elif event == REQUEST_SENT and step.is_waiting and places:
                 places.note_progress()
                 places.end_turn()
 
         ask_skipped_nodes(self._options, step.node)
+        exchange = Exchange(self._options, step)
         connection, outcome = self._connections.take(step.node, self._options.trust.context()), None
         try:
             with release.interrupting(connection.interrupt) if release else nullcontext():
-                outcome = Exchange(self._options, step).run(connection, trace, lambda: connection.is_interrupted)
+                outcome = exchange.run(connection, trace, lambda: connection.is_interrupted)
             if places and isinstance(outcome, Reply) and outcome.status not in NO_ANSWER:
                 places.note_progress()
             return outcome

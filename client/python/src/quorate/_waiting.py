@@ -7,6 +7,8 @@ from collections.abc import Callable
 
 from ._nodes import ATTEMPTS_MIN, Nodes
 from ._steps import (
+    ID_KEPT,
+    LOST_ID,
     RETRY_PAUSE,
     Attempts,
     Pause,
@@ -20,7 +22,7 @@ from ._steps import (
     turn,
 )
 from .answers import read_decision
-from .errors import Unavailable
+from .errors import Overloaded, Unavailable
 
 WAIT_MIN = 0.001
 """What is sent when a wait has run out. A request without one could start a block, and would pass those that wait."""
@@ -71,7 +73,7 @@ class Wait:
         reason = ""
         kind = Unavailable
         late_attempts = 0
-        failing_since = time.monotonic()
+        start = failing_since = time.monotonic()
         while late_attempts < ATTEMPTS_MIN:
             try:
                 timeout = yield from turn("ask", self._timeout)
@@ -79,8 +81,10 @@ class Wait:
                 reason, kind = reason or str(error), type(error)
                 break
             yield from self._find_leader(end)
-            seconds_to_repeat = attempts.seconds_to_repeat(self._request)
-            if seconds_to_repeat <= 0:
+            if attempts.may_have_lost_id():
+                # Only a suspension lets the id expire before the timers say so, and the nodes are not to blame.
+                if time.monotonic() < start + ID_KEPT:
+                    reason, kind = LOST_ID, Overloaded
                 break
             wait = max(end - time.monotonic(), WAIT_MIN)
             share = timeout / ATTEMPTS_MIN
@@ -89,9 +93,10 @@ class Wait:
             sent = self._request.with_wait(wait)
             patience = min(wait + share, CHECK_ATTEMPT_MAX) if sent.is_check else wait + share
             sent_at = time.monotonic()
-            # Otherwise a slow connection could deliver a repetition after the nodes have forgotten its id.
-            connect = min(share, seconds_to_repeat)
-            outcome = yield from attempt(self._nodes, node, sent, connect, patience, is_waiting=True, is_alone=True)
+            attempts.begin(sent)
+            outcome = yield from attempt(
+                self._nodes, node, sent, share, patience, is_waiting=True, is_alone=True, send_by=attempts.send_by
+            )
             late_attempts += time.monotonic() >= end
             if isinstance(outcome, Reply):
                 if not is_worth_repeating(self._nodes, sent, outcome):
@@ -100,6 +105,8 @@ class Wait:
                 attempts.add(may_have_arrived=True, code=None)
                 continue
             reason = f"no node answered: {outcome.reason}"
+            if outcome.is_overload:
+                kind = Overloaded
             attempts.add(outcome.may_have_arrived, outcome.code)
             has_waited = outcome.may_have_arrived and time.monotonic() - sent_at > share
             if has_waited or outcome.code == "not_ready":

@@ -69,7 +69,7 @@ class Client:
         verify: as in httpx: whether to check the certificates of nodes, or a context with your own rules.
         ca: a file with the authority that signed the certificates of the nodes. It is read again like that of a token.
         timeout: seconds that a call may take, without the time that it waits for a lock, or behind other calls of
-            this client that the nodes are answering. A report, or a check with an id, takes at most 50.
+            this client that the nodes are answering. A report, or a check with an id, is repeated for at most 55 s.
         on_unavailable: what `check` and `reserve` do if no node decides: `deny`, `allow`, or `raise` `Unavailable`.
             With `allow`, they do not wait once an outage is known.
         combine: send concurrent checks in one request. Each keeps its own answer, and a lone check waits for nothing.
