@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::audit_log::AuditLog;
-use super::commands::{run_shell, run_tool, scale_operator, try_kubectl, try_run_shell, wait_for_operator};
+use super::commands::{kubectl, run_shell, run_tool, scale_operator, try_kubectl, try_run_shell, wait_for_operator};
 use super::namespace::TestNamespace;
 use super::objects::{NAMESPACE, OPERATOR, cluster, policy};
 use crate::eventually;
@@ -134,6 +134,13 @@ impl Lab {
             if is_ready && pod["metadata"]["deletionTimestamp"].is_null() { Ok(pod) } else { Err(pod.to_string()) }
         })
         .await
+    }
+
+    /// Returns when the old pod is gone. It still holds the lease and acts when the rollout is reported as complete.
+    pub async fn restart_operator(&self) {
+        kubectl(&format!("--namespace {NAMESPACE} rollout restart deployment {OPERATOR}"));
+        wait_for_operator();
+        self.operator_pod().await;
     }
 
     /// Provides free volumes on each node before a scenario. Does nothing on other clusters, which provision volumes

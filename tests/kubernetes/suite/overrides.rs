@@ -7,7 +7,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{DeleteParams, ListParams};
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::{figure, pause};
-use quorate_kubernetes_tests::commands::{kubectl, operator_metric, wait_for_operator};
+use quorate_kubernetes_tests::commands::{kubectl, operator_metric};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::memory::peak_mebibytes;
@@ -161,8 +161,7 @@ pub async fn twenty_thousand_overrides_fit_the_default_memory_limit(lab: &Lab) {
     apply_until(&namespace, &quota_override("api-7", "api", 5), ("True", "OnEveryMember")).await;
     figure(&format!("one of {MANY} QuotaOverrides changed: enforced after {} ms", started.elapsed().as_millis()));
 
-    kubectl("--namespace quorate-system rollout restart deployment quorate-operator");
-    wait_for_operator();
+    lab.restart_operator().await;
     let started = Instant::now();
     namespace.delete(KIND, "api-7").await;
     wait_for_count(&namespace, MANY - 1).await;

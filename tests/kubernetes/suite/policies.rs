@@ -8,7 +8,7 @@ use quorate_api::http::{Owner, PolicySet};
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::{documented_duration, figure, pause, poll_every};
 use quorate_kubernetes_tests::admin::administrator;
-use quorate_kubernetes_tests::commands::{kubectl, operator_metric, wait_for_operator};
+use quorate_kubernetes_tests::commands::{kubectl, operator_metric};
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::namespace::TestNamespace;
@@ -225,8 +225,7 @@ pub async fn restarted_operator_writes_nothing_if_nothing_changed(lab: &Lab) {
             if status["enforced"] == "5/5" { Ok(status["revision"].clone()) } else { Err(status.to_string()) }
         })
         .await;
-    kubectl("--namespace quorate-system rollout restart deployment quorate-operator");
-    wait_for_operator();
+    lab.restart_operator().await;
     // Once the new operator acts on this, it has reconciled the cluster.
     namespace.apply(&policy("later", "edge", "later-", 2, "1h")).await;
     namespace.wait_until_enforced(TIMEOUT, "later").await;
