@@ -18,6 +18,8 @@ const SEED_TIME_MAX: Duration = Duration::from_mins(15);
 const ALL_EVENTS_SEEDS_MIN: u64 = 100;
 /// The campaign stops after this many failures.
 const FAILURES_MAX: usize = 3;
+/// A line of progress follows this many seeds.
+const PROGRESS_EVERY: u64 = 10;
 
 /// The result of a campaign.
 #[derive(Debug, Default)]
@@ -43,7 +45,11 @@ pub fn campaign(run: fn(u64) -> Report, first: u64, seeds: u64, threads: usize) 
                     let Some(seed) = next.lock().next() else { return };
                     let report = run_with_timeout(run, seed);
                     let second = (seed % REPLAY_EVERY == 0).then(|| run_with_timeout(run, seed));
-                    result.lock().record(&report, second.as_ref());
+                    let mut result = result.lock();
+                    result.record(&report, second.as_ref());
+                    if result.seeds.is_multiple_of(PROGRESS_EVERY) {
+                        eprintln!("{} of {seeds} seeds have run", result.seeds);
+                    }
                 }
             });
         }
