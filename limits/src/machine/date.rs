@@ -52,7 +52,6 @@ impl StateMachine {
 
     fn correct_restore_date(&mut self, reached: u64, after: Date) {
         if self.state.level.marks_all_running_periods()
-            && self.may_have_statements()
             && let Some(date) = self.state.statements.corrected_restore_date(reached, after.seconds())
         {
             Arc::make_mut(&mut self.state.statements).correct_restore_date(date);

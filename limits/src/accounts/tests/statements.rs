@@ -306,6 +306,17 @@ fn restore_under_clocks_that_are_behind_marks_the_periods_until_its_true_date() 
 }
 
 #[test]
+fn clocks_that_are_corrected_before_a_lost_policy_is_back_move_the_restore() {
+    let mut world = world(plain(vec![monthly()]));
+    world.change(PolicyChange::Delete(Owner::Api, vec![policy_name("p")]));
+    world.restore_at(&world.bytes(), "2027-03-30T18:00:00Z");
+    world.advance(2 * 3600 * SECOND).set_date("2027-04-20T00:00:00Z");
+    world.put(keeping(13, vec![monthly()]));
+    world.advance_to("2027-06-01T00:00:00Z");
+    assert_eq!((world.lost(APRIL), world.invoiced(MAY)), (vec![Lost::Restored], Some(0)));
+}
+
+#[test]
 fn clocks_that_are_behind_a_backup_hide_no_period_that_was_running_in_it() {
     let mut world = world(keeping(13, vec![monthly()]));
     world.restore_at(&world.bytes(), "2027-03-30T12:00:00Z");
