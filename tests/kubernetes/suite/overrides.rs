@@ -7,7 +7,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{DeleteParams, ListParams};
 use quorate_harness::client::{Client, Outcome};
 use quorate_harness::cluster::{figure, pause};
-use quorate_kubernetes_tests::commands::{kubectl, operator_metric};
+use quorate_kubernetes_tests::commands::operator_metric;
 use quorate_kubernetes_tests::eventually;
 use quorate_kubernetes_tests::lab::{Lab, TIMEOUT};
 use quorate_kubernetes_tests::memory::peak_mebibytes;
