@@ -78,6 +78,7 @@ struct NetworkState {
     /// The links whose responses wait.
     held: BTreeSet<(usize, usize)>,
     loss_permille: u64,
+    keeps_frames_to_paused: bool,
     /// A host whose forwarded parts are recorded, and these parts.
     recorded: Option<(usize, Vec<(Destination, Bytes)>)>,
     /// The number of frames on their way through the log's lane of each link.
@@ -226,6 +227,11 @@ impl Network {
         self.state().loss_permille = permille;
     }
 
+    /// Lets every frame to a paused host wait until it continues, as an open TCP connection does.
+    pub fn keep_frames_to_paused(&self) {
+        self.state().keeps_frames_to_paused = true;
+    }
+
     /// Removes all faults.
     pub fn heal(&self) {
         let mut state = self.state();
@@ -319,7 +325,7 @@ impl Network {
             Sim::sleep(self.delay(to.host, from.host)?).await;
             return Some(Err(io::Error::from(io::ErrorKind::ConnectionRefused)));
         };
-        if process.is_paused() && chance::happens(LOST_TO_PAUSED_PERMILLE) {
+        if process.is_paused() && !self.state().keeps_frames_to_paused && chance::happens(LOST_TO_PAUSED_PERMILLE) {
             self.state().counts.lost += 1;
             return None;
         }

@@ -66,7 +66,8 @@ pub fn gateway_is_denied_at_its_deadline(seed: u64, bug: Option<Bug>) -> Report 
         ensure_policies(run, &running, vec![account_clients::policy()]).await;
         assert!(check_for_gateway(run, &running, "a", [1, 10, 1], TIMEOUT).await.is_none(), "it got no decision");
         cluster.world().network().slow_down(LEADER, FOLLOWER, Duration::from_millis(100));
-        for _ in 0..5 {
+        // Each delay is random, so some answers arrive in time. The allowance has room for all of these requests.
+        for _ in 0..15 {
             if let Some(ticket) = check_for_gateway(run, &running, "a", [1, 10, 1], COMMIT_TIME).await {
                 // The lists must show nothing of it.
                 run.witness().accounts.refused(ticket);

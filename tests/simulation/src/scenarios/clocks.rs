@@ -41,8 +41,13 @@ pub fn restart_with_an_uncommitted_stamp(seed: u64, bug: Option<Bug>) -> Report 
         cluster.start(&[LEADER, FOLLOWER]).await;
         until("the election", DELAY_MIN, || cluster.node(LEADER).status().role == Role::Leader).await;
 
+        // It proposes nothing until the follower has answered, which needs a flush.
+        let disk = cluster.world().disk(FOLLOWER);
+        let follows = || cluster.node(FOLLOWER).status().leader.is_some() && disk.unflushed() == 0;
+        until("the follower has stored its leader", DELAY_MIN, follows).await;
+
         // It stamps the opening of its session before it can commit and apply the entry.
-        cluster.world().disk(FOLLOWER).stall_flushes();
+        disk.stall_flushes();
         sleep_ms(150).await;
         cluster.world().lose_power(FOLLOWER);
         cluster.start(&[FOLLOWER]).await;

@@ -38,7 +38,10 @@ pub fn report_is_repeated_after_its_grace(seed: u64, bug: Option<Bug>) -> Report
         cluster.start(&[LEADER]).await;
         report_again(run, receipt, &request("a", 40, Some(last_second()))).await;
         if run.is_passing() {
-            report(run, "a", 7, last_second()).await.expect("a late report is charged");
+            // The oracle learns that a report is late only from its first answer, which a short deadline may lose.
+            for _ in (0..5).take_while(|_| run.witness().accounts.credit.counts().late == 0) {
+                report(run, "a", 7, last_second()).await.expect("a late report is charged");
+            }
             assert!(!adjust(run, "a", Movement::Refund, 5, Some(last_second())).await, "a final period has changed");
             read_from_every_node(run).await;
             let counts = run.witness().accounts.credit.counts();

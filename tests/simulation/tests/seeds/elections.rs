@@ -195,6 +195,8 @@ fn leader_on_slow_links_stays_until_it_freezes() {
 fn any_hosts_pause_for_400_ms_there_is_no_election() {
     assert_passes(config::<0>, async |cluster| {
         let before = term(cluster);
+        // If a majority also loses heartbeats, the leader's lease may lapse, and an election is right.
+        cluster.world().network().keep_frames_to_paused();
         for paused in [&[LEADER][..], &FOLLOWERS, &HOSTS] {
             // A quiet leader sends fewer heartbeats.
             for idle_ms in [0, 12_000] {
