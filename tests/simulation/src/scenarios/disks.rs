@@ -38,6 +38,8 @@ pub fn only_surviving_copy_is_lost(seed: u64, bug: Option<Bug>) -> Report {
         cluster.world().crash(LEADER);
         cluster.world().crash(FOLLOWER);
         nemesis::erase_disk(&cluster.world().disk(FOLLOWER));
+        // The network repeats some frames a little later. Such a copy would bring the entry to the third node.
+        sleep_ms(50).await;
         cluster.world().network().heal();
         cluster.start(&[FOLLOWER]).await;
         cluster.decide(OTHER_FOLLOWER, COUNTER, 1, Duration::from_secs(5)).await;
