@@ -16,6 +16,13 @@ const client = new Client(node.url, { ...OPTIONS, logger });
 const remaining = async (id) => (await client.check(id, { hits: 0 })).remaining;
 const hold = (expiresInSeconds) => ({ ...admission("a"), hold: { id: "h", expiresInSeconds } });
 
+/** The client ends with the test. Otherwise it would go on retrying, and later tests would see its timers. */
+function clientOf(t, fake) {
+  const client = new Client(fake.url, OPTIONS);
+  t.after(() => client.close());
+  return client;
+}
+
 test("disposal settles what was added, and later counts throw", async () => {
   const reservation = await client.reserve("disposed", { hits: 8 });
   reservation.add(1);
@@ -92,7 +99,7 @@ test("adjustment grants or sets what is used, once", async () => {
 test("renewal survives a failure, and a failed disposal only warns", async (t) => {
   const warnings = t.mock.method(process, "emitWarning", () => {});
   const fake = await fakeNode(t);
-  const reserving = new Client(fake.url, OPTIONS).reserve("a", { hits: 5, ttlMs: 90_500 });
+  const reserving = clientOf(t, fake).reserve("a", { hits: 5, ttlMs: 90_500 });
   (await fake.next()).respond(200, hold(0.1));
   const reservation = await reserving;
   for (const [status, expiresInSeconds] of [[503], [200, 0.1], [200, 3600]]) {
@@ -114,7 +121,7 @@ test("renewal survives a failure, and a failed disposal only warns", async (t) =
 test("reservation that is cancelled in flight is refunded", async (t) => {
   const fake = await fakeNode(t);
   const controller = new AbortController();
-  const reserving = new Client(fake.url, OPTIONS).reserve("a", { costs: { tokens: 9 }, signal: controller.signal });
+  const reserving = clientOf(t, fake).reserve("a", { costs: { tokens: 9 }, signal: controller.signal });
   const first = await fake.next();
   controller.abort();
   await assert.rejects(reserving, { name: "AbortError", mayHaveHappened: true });
@@ -139,7 +146,7 @@ test("signal ends the wait for events", async () => {
 // A node that still waits when the time is up would count as unavailable, and "allow" would admit.
 test("wait for quota is not restarted after a failure", async (t) => {
   const fake = await fakeNode(t);
-  const reserving = new Client(fake.url, OPTIONS).reserve("a", { waitMs: 60_000 });
+  const reserving = clientOf(t, fake).reserve("a", { waitMs: 60_000 });
   const first = await fake.next();
   first.respond(503, {});
   const again = await fake.next();
@@ -151,9 +158,7 @@ test("wait for quota is not restarted after a failure", async (t) => {
 
 test("renewal gets a third of the time that the node has granted", async (t) => {
   const fake = await fakeNode(t);
-  const client = new Client(fake.url, OPTIONS);
-  t.after(() => client.close());
-  const reserving = client.reserve("a", { ttlMs: 60_000 });
+  const reserving = clientOf(t, fake).reserve("a", { ttlMs: 60_000 });
   // A policy's holdTimeout can shorten the TTL.
   (await fake.next()).respond(200, hold(1.5));
   const reservation = await reserving;
@@ -166,9 +171,7 @@ test("renewal gets a third of the time that the node has granted", async (t) => 
 
 test("renewal does not take the wait for quota for time that is left", async (t) => {
   const fake = await fakeNode(t);
-  const client = new Client(fake.url, OPTIONS);
-  t.after(() => client.close());
-  const reserving = client.reserve("a", { waitMs: 60_000 });
+  const reserving = clientOf(t, fake).reserve("a", { waitMs: 60_000 });
   const request = await fake.next();
   const now = performance.now.bind(performance);
   t.mock.method(performance, "now", () => now() + 30_000);

@@ -31,11 +31,19 @@ export async function eventually(what, condition) {
   throw new Error(`timed out waiting until ${what}`);
 }
 
-/** Listens below the ports that Linux gives to outgoing connections, and returns the port. */
+// Python's and Go's tests, which may run at the same time, use higher ports, and so do outgoing connections.
+const unusedPorts = Array.from({ length: 5000 }, (_, index) => 10_000 + index);
+
+/** Returns each port only once, because a test may rely on a port that stays closed. */
+function unusedPort() {
+  return unusedPorts.splice(randomInt(unusedPorts.length), 1)[0];
+}
+
+/** Listens on `port`, or else on a free one, and returns the port. */
 export async function listen(server, port = undefined, host = "127.0.0.1") {
   for (;;) {
     try {
-      await once(server.listen(port ?? randomInt(10_000, 20_000), host), "listening");
+      await once(server.listen(port ?? unusedPort(), host), "listening");
       return server.address().port;
     } catch (error) {
       if (error.code !== "EADDRINUSE" || port) throw error;
@@ -43,14 +51,10 @@ export async function listen(server, port = undefined, host = "127.0.0.1") {
   }
 }
 
-const usedPorts = new Set();
-
 export async function freePort() {
   const server = createServer();
   const port = await listen(server);
   await once(server.close(), "close");
-  if (usedPorts.has(port)) return freePort();
-  usedPorts.add(port);
   return port;
 }
 
@@ -112,8 +116,9 @@ function secure(directory, env) {
 /** `next()` returns the next request, with the client ids of its checks. It gets no response until the test gives one. */
 export async function fakeNode(t, port, host) {
   const server = createServer();
-  const requests = on(server, "request");
   const url = await serve(t, server, port, host);
+  // Only now, because the iterator would also throw the error of a port that was in use.
+  const requests = on(server, "request");
   const next = async () => {
     const [request, response] = (await requests.next()).value;
     const closed = new Promise((resolve) => response.once("close", resolve));
