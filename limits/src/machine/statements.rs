@@ -49,10 +49,10 @@ fn begin_statements(state: &mut ReplicatedState) {
     start_terms_pass(state);
 }
 
-/// A restore from before statements existed has left no date, but it was over when its pause of locks ended.
+/// A restore from before statements existed has left no date, but it was over when its pause of locks ended. A later
+/// restore hides whether there was one, so every restored cluster must assume it.
 fn note_unrecorded_restore(state: &mut ReplicatedState) {
     if state.origin.is_some()
-        && state.statements.restores().next().is_none()
         && let Some(date) = state.date.estimate(state.locks.pause().until.min(state.now))
     {
         Arc::make_mut(&mut state.statements).note_earlier_restore(date.seconds());

@@ -31,8 +31,6 @@ use crate::tables::policy_table::{PolicyRow, PolicyTable};
 
 /// How many deleted policies without accounts keep their losses, in case they come back.
 const GONE_POLICIES_MAX: usize = 1024;
-/// For how long after a restore a step forward of the date may be a correction of the clocks that dated it.
-const RESTORE_CORRECTION_SECONDS: u64 = 86_400;
 
 /// Empty below [`INVOICES`](crate::base::level::INVOICES).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -273,11 +271,12 @@ impl Statements {
     }
 
     /// The later date that the latest restore has if the step from `reached` to `after` corrects the new cluster's clocks.
+    /// An outage looks the same, but a false alarm is better than a loss that no statement reports.
     pub fn corrected_restore_date(&self, reached: u64, after: u64) -> Option<u64> {
         let date = self.restores.iter().map(|ends| ends.last).max()?;
         let since = reached.saturating_sub(date);
         let corrected = after.saturating_sub(since);
-        (since <= RESTORE_CORRECTION_SECONDS && corrected > date).then_some(corrected)
+        (corrected > date).then_some(corrected)
     }
 
     pub fn correct_restore_date(&mut self, date: u64) {

@@ -2,11 +2,14 @@
 
 mod survey;
 
+use std::sync::Arc;
+
 use super::late::with_grace;
 use super::slips::{renamed, world_of_level_4, yearly};
 use super::*;
 use crate::feature_level::INVOICES;
 use crate::state::Origin;
+use crate::tables::accounts::EndRange;
 
 pub(super) const MARCH: [&str; 2] = ["03-01", "04-01"];
 const APRIL: [&str; 2] = ["04-01", "05-01"];
@@ -326,10 +329,20 @@ fn clocks_that_are_behind_a_backup_hide_no_period_that_was_running_in_it() {
 }
 
 #[test]
-fn outage_more_than_a_day_after_a_restore_marks_no_further_period() {
+fn clocks_that_are_corrected_weeks_after_a_restore_move_it() {
+    let mut world = world(keeping(13, vec![monthly()]));
+    world.restore_at(&world.bytes(), "2027-03-31T23:50:00Z");
+    world.advance_to("2027-05-10T00:00:00Z").set_date("2027-05-10T00:20:00Z");
+    assert!(world.admits(&tokens("a", 5)));
+    world.advance_to("2027-06-01T00:00:00Z");
+    assert_eq!((world.lost(APRIL), world.invoiced(MAY)), (vec![Lost::Restored], Some(5)));
+}
+
+#[test]
+fn outage_after_a_restore_marks_no_period_beyond_its_own_length() {
     let mut world = world(keeping(13, vec![monthly()]));
     world.restore_at(&world.bytes(), "2027-03-30T12:00:00Z");
-    world.advance(DAY + SECOND).set_date("2027-04-10T00:00:00Z");
+    world.advance_to("2027-04-10T00:00:00Z").set_date("2027-04-11T00:00:00Z");
     assert!(world.admits(&tokens("a", 5)));
     assert_eq!(world.advance_to("2027-05-01T00:00:00Z").invoiced(APRIL), Some(5));
 }
@@ -351,6 +364,26 @@ fn raise_marks_the_periods_until_a_restore_from_before_statements() {
         assert_eq!([MARCH, APRIL].map(|month| world.lost(month)), [[Lost::Restored], [Lost::Restored]]);
         assert_eq!(world.invoiced(MAY), Some(5));
     }
+}
+
+#[test]
+fn raise_marks_the_periods_of_a_restore_that_a_later_one_has_hidden() {
+    let mut world = world_of_level_4(keeping(13, vec![monthly()]));
+    assert!(world.admits(&tokens("a", 10)));
+    world.advance_to("2027-04-10T00:00:00Z").raise(INVOICES);
+    // What a restore leaves at feature level 5, whether or not its backup came from a restored cluster.
+    let date = world.machine.date().unwrap();
+    let state = &mut world.machine.state;
+    state.origin = Some(Origin { backup: 2, awaited_voters: 0 });
+    state.locks.restore(state.now, state.now.after(60 * SECOND), 0).unwrap();
+    let statements = Arc::make_mut(&mut state.statements);
+    statements.note_restore(EndRange::between(date.seconds(), date.seconds()));
+    statements.date_restore(Some(date.seconds()));
+    assert!(world.advance_to("2027-05-10T00:00:00Z").admits(&tokens("a", 5)));
+    assert_eq!(world.invoiced(MARCH), Some(10), "feature level 5 keeps its meaning");
+    world.raise(LATEST);
+    world.advance_to("2027-06-01T00:00:00Z");
+    assert_eq!((world.lost(MARCH), world.invoiced(MAY)), (vec![Lost::Restored], Some(5)));
 }
 
 #[test]

@@ -95,11 +95,9 @@ impl Year {
         if seconds > 0 {
             rows.extend(self.api.statement(&Span { after: self.ledger.now, by: date, name: None }).rows);
         }
-        let from = self.ledger.now;
         self.ledger.leap(date, &rows);
         // The clocks may have been behind at the restore.
-        if let Some(restored_at) = self.restored_at.filter(|restored_at| date > from && from <= restored_at + DAY) {
-            self.restored_at = Some(restored_at + (date - from));
+        if self.was_restored && seconds > 0 {
             self.disturb_month();
         }
         self.leaped_to = date;

@@ -52,7 +52,7 @@ pub fn audit(script: &Script, level: u32, stop: Stop) -> Audit {
         leaped_to: 0,
         has_billing_days: false,
         invoices: BTreeMap::new(),
-        restored_at: None,
+        was_restored: false,
         ids: 0,
         findings: Findings::default(),
         story: Vec::new(),
@@ -77,8 +77,7 @@ struct Year {
     shown: Vec<Row>,
     saved: Option<SavedState>,
     lost_by_restores: BTreeSet<PeriodKey>,
-    /// The date of the latest restore, with the leaps that may have corrected it.
-    restored_at: Option<Date>,
+    was_restored: bool,
     /// Nothing was lost in the months that start at or after this date.
     quiet_from: Date,
     /// By how many seconds the cluster's date is wrong.

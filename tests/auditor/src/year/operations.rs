@@ -201,7 +201,7 @@ impl Year {
         };
         self.note("restore the backup");
         self.api.driver.restore(&backup);
-        self.restored_at = self.restored_at.max(Some(self.api.date()));
+        self.was_restored = true;
         // For the new cluster, the date jumps from the backup to the present.
         let ended = self.api.statement(&Span { after: ledger.now, by: self.api.date(), name: None }).rows;
         ledger.follow_returns(&[self.api.open_rows(""), ended].concat());
