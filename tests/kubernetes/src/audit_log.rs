@@ -157,6 +157,11 @@ impl AuditLog {
         requests.collect()
     }
 
+    /// Whether the entries that were read show the use of a permission, such as `watch pods`.
+    pub fn has_used(&self, permission: &str) -> bool {
+        self.used.iter().any(|used| used.to_string() == permission)
+    }
+
     /// The permissions that the operator has and has not used so far.
     pub async fn unused(&self, client: &Client) -> Vec<String> {
         let role = Api::<ClusterRole>::all(client.clone()).get(OPERATOR).await.expect("the operator's ClusterRole");

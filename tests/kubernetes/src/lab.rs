@@ -263,6 +263,15 @@ impl Lab {
         self.audit_log.lock().read_new_entries();
     }
 
+    /// Waits until the operator has used a permission, such as `watch pods`, at any time since the cluster was started.
+    pub async fn wait_for_use_of(&self, permission: &str) {
+        eventually(TIMEOUT, &format!("the operator has used its permission to {permission}"), async || {
+            self.assert_no_forbidden_requests();
+            if self.audit_log.lock().has_used(permission) { Ok(()) } else { Err("not in the audit log".to_owned()) }
+        })
+        .await;
+    }
+
     /// The permissions that the operator has and has not used since the cluster was started.
     #[expect(clippy::await_holding_lock, reason = "this scenario runs alone, so nothing else takes it")]
     pub async fn unused_permissions(&self) -> Vec<String> {

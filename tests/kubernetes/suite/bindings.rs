@@ -60,6 +60,10 @@ pub async fn gateway_api_is_noticed_when_it_is_installed_later(lab: &Lab) {
         if status == 200 { Ok(()) } else { Err("denied".to_owned()) }
     })
     .await;
+    // The operator looks for each kind at its own times, so it may notice the others long after the routes.
+    for resource in ["gateways", "listenersets", "backendtlspolicies", "referencegrants"] {
+        lab.wait_for_use_of(&format!("watch {resource}.gateway.networking.k8s.io")).await;
+    }
     run_shell(&format!("printf -- '--filename %s ' {DEFINITIONS} | xargs kubectl delete"));
 }
 
