@@ -19,6 +19,7 @@ import {
 } from "./messages.js";
 import type { Node } from "./node.js";
 import type { Nodes } from "./nodes.js";
+import { type CallNonce, type ClientNonce, nonceOfRefusal } from "./nonce.js";
 import { type Outage, showsWorkingCluster } from "./outage.js";
 import { LATE_MS, networkTimeout } from "./timeout.js";
 
@@ -34,8 +35,8 @@ export const FAIR_TIME_MS = 100;
 const HEAD_START_MS = 1000;
 /** Nodes remember an `id` for a minute, and would charge a later repetition again. */
 const REPEAT_MAX_MS = 50_000;
-/** A waiting check leaves a silent node in time to ask another one while its id is remembered. */
-const CHECK_ATTEMPT_MAX_MS = 50_000;
+/** A call that waits for quota leaves a silent node in time to ask another one within the minute of its nonce. */
+const WAITING_ATTEMPT_MAX_MS = 45_000;
 /** How long a node waits for a decision, unless the request asks for less. */
 const NODE_TIMEOUT_MS = 3000;
 /** The most that is left for the answer's way back. */
@@ -48,6 +49,10 @@ export interface CallSpec {
   message: Message | ((waitMs: number) => Message);
   /** The message has its effect once, however often it arrives. */
   isRepeatable: boolean;
+  /** Only for a check with an id, a report, a reservation or its refund. Each round of a wait sets it anew. */
+  nonce?: CallNonce | undefined;
+  /** Called once an attempt has failed that may have taken effect, even if the call gets an answer later. */
+  onUncertain?: () => void;
   /** How long a node may hold its answer, in addition to the timeout. */
   waitMs?: number;
   /** How long the call sleeps before its wait and its timeout begin. */
@@ -65,6 +70,7 @@ export interface Cluster {
   readonly outage: Outage;
   /** Counts checks, reservations and reports. */
   readonly flood: Flood;
+  readonly nonce: ClientNonce;
   readonly credentials: Credentials;
   readonly timeoutMs: number;
   readonly combine: boolean;
@@ -93,8 +99,11 @@ export class Call {
   #hasTimedOut = false;
   /** An attempt has failed because of this process, not because of its node. */
   #wasCrowdedOut = false;
-  /** When the current attempt got a connection. */
+  /** When the current request began to wait for a connection, and when it got one. */
+  #queuedAt = 0;
   #sentAt: number | undefined;
+  /** See `Message.answerBy`. Of the current request. */
+  #answerBy: number | undefined;
   /** Counts from the first attempt that may take effect. Only a check or report that is repeatable has it. */
   #hasIdExpired: (() => boolean) | undefined;
   #hasReloadedCredentials = false;
@@ -131,15 +140,15 @@ export class Call {
         continue;
       }
       const { authorization, tls } = credentials;
-      const answerBy = this.#answerBy(now);
-      const outcome = await this.#attempt(node, answerBy, now);
+      let outcome = await this.#attempt(node, now);
+      if (this.spec.nonce) outcome = await this.#resendWhileRefused(node, this.spec.nonce, outcome, now);
       if (isReply(outcome) && outcome.status === 401 && (await this.#hasNewCredentials(authorization, tls))) continue;
       if (showsWorkingCluster(outcome)) this.#cluster.outage.end();
       if (isReply(outcome) && (isAnswer(outcome) || this.#refusesWait(outcome))) return this.#accept(node, outcome);
-      this.#wasCrowdedOut ||= this.#isCrowdedOut(node, outcome, answerBy, now);
+      this.#wasCrowdedOut ||= this.#isCrowdedOut(node, outcome, now);
       this.#recordFailure(node, outcome, now);
       if (isReply(outcome) && hasFailedOpen(outcome) && !this.#wasCrowdedOut) {
-        if (!this.#mayStillGetDecision(answerBy)) return outcome;
+        if (!this.#mayStillGetDecision()) return outcome;
         this.#keptReply = outcome;
       }
     }
@@ -200,7 +209,7 @@ export class Call {
   /** Whether another attempt is safe, and has a chance of a better answer. */
   #mayContinue(now: number): boolean {
     const { mayHaveHappened, wasDeclined, isClusterFull } = this.#failures;
-    if (mayHaveHappened && this.#hasIdExpired?.()) return false;
+    if (this.spec.nonce?.isSpent || (mayHaveHappened && this.#hasIdExpired?.())) return false;
     if (this.spec.isRepeatable) return !(isClusterFull && this.spec.failsOpen);
     if (mayHaveHappened || isClusterFull) return false;
     return !wasDeclined || this.#cluster.nodes.all.some((node) => node.isHealthy(now));
@@ -210,6 +219,9 @@ export class Call {
     if (this.#keptReply) return this.#keptReply;
     const { nodes, outage, flood } = this.#cluster;
     const { reason, mayHaveHappened, code, isClusterFull } = this.#failures;
+    if (this.spec.nonce?.isSpent) {
+      throw new CrowdedOutError("it was delayed for so long that it could be charged twice", mayHaveHappened, code);
+    }
     if (this.isReleased(now)) {
       throw new UnavailableError(`the cluster has an outage: ${reason ?? outage.reason}`, mayHaveHappened, code);
     }
@@ -253,28 +265,55 @@ export class Call {
     if (!this.spec.isRepeatable) return leftMs;
     const waitMs = this.#waitLeftMs(now);
     const attemptMs = Math.min(waitMs + Math.max((leftMs - waitMs) / 2, FAIR_TIME_MS), leftMs);
-    return this.#isWaitingCheck ? Math.min(attemptMs, CHECK_ATTEMPT_MAX_MS) : attemptMs;
+    return this.#waitsForQuota ? Math.min(attemptMs, WAITING_ATTEMPT_MAX_MS) : attemptMs;
   }
 
   /** Only a node knows whether the policies fail open, so it must answer before the attempt gives up. */
-  #answerBy(now: number): number | undefined {
+  #answerDeadline(leftMs: number, now: number): number | undefined {
     if (this.spec.purpose !== "check" || !this.#hasFairTime()) return undefined;
     // The node adds the wait itself.
-    const attemptMs = this.#attemptMs(now) - this.#waitLeftMs(now);
+    const attemptMs = leftMs - this.#waitLeftMs(now);
     const answerMs = attemptMs - Math.min(RETURN_TRIP_MAX_MS, attemptMs / 10);
     return answerMs < NODE_TIMEOUT_MS ? now + answerMs : undefined;
   }
 
-  #attempt(node: Node, answerBy: number | undefined, now: number): Promise<Outcome> {
+  #attempt(node: Node, now: number): Promise<Outcome> {
     const { spec } = this;
     if (spec.failsOpen) {
       const overdue = this.#cluster.nodes.all.find((each) => each.isOverdue(now));
       if (overdue) this.#suspect(`${overdue.name}: it does not respond`, now);
     }
+    spec.nonce?.take(this.#cluster.nonce.fresh(now), this.#failures.mayHaveHappened);
+    return this.#request(node, this.#attemptMs(now), now);
+  }
+
+  /** A refusal has changed nothing and is not the node's fault, so the attempt goes on while it has time. */
+  async #resendWhileRefused(node: Node, nonce: CallNonce, first: Outcome, startedAt: number): Promise<Outcome> {
+    const end = startedAt + this.#attemptMs(startedAt);
+    let outcome = first;
+    for (;;) {
+      this.#cluster.nonce.learn(outcome);
+      const clusterTime = nonceOfRefusal(outcome);
+      if (clusterTime === undefined) return outcome;
+      nonce.refused(clusterTime, this.#failures.mayHaveHappened);
+      this.#throwIfCancelled();
+      const now = performance.now();
+      if (nonce.isSpent || now >= end) {
+        return { kind: "stale", reason: "no time was left to send the request again", mayHaveArrived: false };
+      }
+      outcome = await this.#request(node, end - now, now);
+    }
+  }
+
+  #request(node: Node, leftMs: number, now: number): Promise<Outcome> {
+    const { spec } = this;
     const message = typeof spec.message === "function" ? spec.message(this.#waitLeftMs(now)) : spec.message;
     // A combined request is answered as late as its most patient check allows, which may be why this one timed out.
     const isCombined = spec.purpose === "check" && this.#cluster.combine && !this.#hasTimedOut && !spec.waitMs;
     const sender = isCombined ? node.combiner : node;
+    const answerBy = this.#answerDeadline(leftMs, now);
+    this.#answerBy = answerBy;
+    this.#queuedAt = now;
     this.#sentAt = undefined;
     const body = () => {
       this.#sentAt = performance.now();
@@ -282,10 +321,11 @@ export class Call {
     };
     const hasShortLivedId = spec.isRepeatable && (spec.purpose === "check" || spec.purpose === "report");
     if (hasShortLivedId && !this.#failures.mayHaveHappened) this.#hasIdExpired = idExpiry(now);
-    return this.#send(sender, { ...message, body, answerBy, isTooLate: this.#hasIdExpired }, now);
+    const nonce = spec.nonce?.value;
+    return this.#send(sender, { ...message, body, answerBy, nonce, isTooLate: this.#hasIdExpired }, leftMs, now);
   }
 
-  #send(sender: Sender, message: Message, now: number): Promise<Outcome> {
+  #send(sender: Sender, message: Message, leftMs: number, now: number): Promise<Outcome> {
     return new Promise((resolve) => {
       const done = (outcome: Outcome) => {
         cancelTimeout();
@@ -297,7 +337,7 @@ export class Call {
         const reason = `no response within ${Math.round(performance.now() - now)} ms`;
         done({ kind: "interrupted", reason, mayHaveArrived: cancel() });
       };
-      const cancelTimeout = networkTimeout(interrupt, timerMs(this.#attemptMs(now)));
+      const cancelTimeout = networkTimeout(interrupt, timerMs(leftMs));
       this.#interrupt = interrupt;
     });
   }
@@ -316,14 +356,18 @@ export class Call {
    * Whether an attempt has timed out during a flood, or in the client's queue while its node decided others or the event
    * loop was blocked, or was too late to be sent.
    */
-  #isCrowdedOut(node: Node, outcome: Outcome, answerBy: number | undefined, startedAt: number): boolean {
+  #isCrowdedOut(node: Node, outcome: Outcome, startedAt: number): boolean {
     const now = performance.now();
     const isDeciding = node.decidedAt > this.#startedAt;
     if (!isReply(outcome) && outcome.kind === "crowded") return isDeciding;
     if (!isReply(outcome) && outcome.kind === "late") return true;
     const end = startedAt + this.#attemptMs(startedAt);
-    const hasTimedOut = isReply(outcome) ? now >= (answerBy ?? end) : outcome.kind === "interrupted" && now >= end;
-    const wasQueued = (this.#sentAt ?? now) - startedAt >= Math.min(FAIR_TIME_MS, this.#timeoutMs / 4);
+    // Only a blocked event loop reads a refusal this late, and the node would have decided in time.
+    if (!isReply(outcome) && outcome.kind === "stale") return now - end >= LATE_MS;
+    const hasTimedOut = isReply(outcome)
+      ? now >= (this.#answerBy ?? end)
+      : outcome.kind === "interrupted" && now >= end;
+    const wasQueued = (this.#sentAt ?? now) - this.#queuedAt >= Math.min(FAIR_TIME_MS, this.#timeoutMs / 4);
     const wasStuck = wasQueued && (isDeciding || now - end >= LATE_MS);
     return hasTimedOut && (wasStuck || this.#cluster.flood.hasAffected(this.#startedAt));
   }
@@ -333,7 +377,8 @@ export class Call {
     const waitMs = this.#waitLeftMs(startedAt);
     this.#tried.push(node);
     this.#failures.add(node, outcome);
-    if (this.#isClosed || (!isReply(outcome) && outcome.kind === "late")) return;
+    if (this.#failures.mayHaveHappened) this.spec.onUncertain?.();
+    if (this.#isClosed || (!isReply(outcome) && (outcome.kind === "late" || outcome.kind === "stale"))) return;
     const isInterrupted = !isReply(outcome) && outcome.kind === "interrupted";
     this.#hasTimedOut ||= isInterrupted;
     // A late abort counts as a failure, so that impatient callers leave a frozen node before it is overdue.
@@ -349,10 +394,10 @@ export class Call {
   }
 
   /** After a policy has failed open: this node may be cut off from the others, or an election needed more time. */
-  #mayStillGetDecision(answerBy: number | undefined): boolean {
+  #mayStillGetDecision(): boolean {
     if (!this.spec.isRepeatable) return false;
     const now = performance.now();
-    const hasUsedItsTime = answerBy !== undefined && now >= answerBy;
+    const hasUsedItsTime = this.#answerBy !== undefined && now >= this.#answerBy;
     return hasUsedItsTime || this.#cluster.nodes.all.some((node) => node.isHealthy(now));
   }
 

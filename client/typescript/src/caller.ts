@@ -7,6 +7,7 @@ import { Flood } from "./flood.js";
 import { LeaderSearch } from "./leader.js";
 import type { Reply } from "./messages.js";
 import { Nodes } from "./nodes.js";
+import { ClientNonce } from "./nonce.js";
 import type { CallOptions, ClientOptions } from "./options.js";
 import { Outage } from "./outage.js";
 import { parseUrls } from "./urls.js";
@@ -35,6 +36,7 @@ export class Caller {
       leaderSearch: new LeaderSearch(nodes),
       outage,
       flood: new Flood(),
+      nonce: new ClientNonce(),
       credentials,
       timeoutMs,
       combine,

@@ -29,6 +29,7 @@ import { RemoteHold } from "./hold.js";
 import type { Operation } from "./hook.js";
 import type { Limiter, Resetter } from "./limiter.js";
 import { CHECK_PATH, type Message, post, type Reply } from "./messages.js";
+import { CallNonce } from "./nonce.js";
 import { Observer } from "./observer.js";
 import type {
   CallOptions,
@@ -159,6 +160,7 @@ export class Client implements Limiter, Resetter {
       message: waitMs > 0 ? waitingMessage(CHECK_PATH, body) : post(CHECK_PATH, body),
       waitMs,
       isRepeatable: Boolean(body.id) || onlyReads,
+      nonce: body.id ? new CallNonce() : undefined,
       domain: body.domain,
       failsOpen: onUnavailable === "allow",
     };
@@ -178,10 +180,12 @@ export class Client implements Limiter, Resetter {
     const fields = { ...body, id: body.id || randomUUID(), ttl: duration(ttlMs), slots };
     const waiting = waitMs > 0 ? waitingMessage("/v1/holds", fields) : undefined;
     const immediate = waiting?.(0) ?? post("/v1/holds", { ...fields, wait: duration(0) });
+    const nonce = new CallNonce();
     const spec: CallSpec = {
       purpose: "reserve",
       message: waiting ?? immediate,
       isRepeatable: true,
+      nonce,
       waitMs,
       domain: body.domain,
       failsOpen: onUnavailable === "allow",
@@ -195,7 +199,7 @@ export class Client implements Limiter, Resetter {
     } catch (error) {
       const mayBeCharged = (error instanceof UnavailableError || error instanceof AbortError) && error.mayHaveHappened;
       // A caller with its own id may repeat the call itself.
-      if (mayBeCharged && !options.id) void detached(() => this.#refund(immediate, ttlMs, units));
+      if (mayBeCharged && !options.id) void detached(() => this.#refund(immediate, nonce.forRefund(), ttlMs, units));
       decision = decideWithoutNodes(error, onUnavailable, body.hits);
     }
     if (!decision.admitted) throw new DeniedError(decision);
@@ -209,12 +213,17 @@ export class Client implements Limiter, Resetter {
   }
 
   /** Repeats an unanswered reservation to find its hold, and settles that with nothing. */
-  async #refund(reservation: Message, ttlMs: number, units: string[]): Promise<void> {
+  async #refund(reservation: Message, nonce: CallNonce, ttlMs: number, units: string[]): Promise<void> {
     const message = { ...reservation, isDetached: true };
+    const spec: CallSpec = { purpose: "upkeep", message, isRepeatable: true, nonce };
     let hold: RemoteHold | undefined;
     const refund = async () => {
       if (!hold) {
-        const reply = await this.#caller.call({ purpose: "upkeep", message, isRepeatable: true }, {});
+        const reply = await this.#caller.call(spec, {}).catch((error) => {
+          // A refusal shows that nothing is reserved, and that no delayed copy can reserve anything.
+          if (!nonce.isSpent) throw error;
+        });
+        if (!reply) return;
         const { admitted, unavailable } = readDecision(reply, 0);
         if (!admitted || unavailable) return;
         hold = this.#holdIn(reply, ttlMs);
@@ -233,7 +242,13 @@ export class Client implements Limiter, Resetter {
     const body = checkBody("report", descriptors, options);
     body.id ||= randomUUID();
     const message = post("/v1/report", body);
-    const spec: CallSpec = { purpose: "report", message, isRepeatable: true, domain: body.domain };
+    const spec: CallSpec = {
+      purpose: "report",
+      message,
+      isRepeatable: true,
+      nonce: new CallNonce(),
+      domain: body.domain,
+    };
     return readReport(await this.#caller.call(spec, options), body.hits);
   }
 }

@@ -102,6 +102,7 @@ export class Combiner implements Sender {
       body,
       isTooLate,
       answerBy,
+      nonce: lowestNonce(waiting),
       isDetached,
     };
     this.#inFlight.add(request);
@@ -144,6 +145,15 @@ function latestAnswerBy(checks: Set<Check>): number | undefined {
     latest = Math.max(latest, message.answerBy);
   }
   return latest;
+}
+
+/** A higher nonce than its own could get a check charged twice. A lower one can only get it refused. */
+function lowestNonce(checks: Set<Check>): number | undefined {
+  let lowest: number | undefined;
+  for (const { message } of checks) {
+    if (message.nonce !== undefined) lowest = Math.min(lowest ?? Infinity, message.nonce);
+  }
+  return lowest;
 }
 
 /** The outcome of one of the `count` checks in a combined request. `"resend"` means that nothing was charged. */

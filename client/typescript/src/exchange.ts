@@ -81,7 +81,8 @@ export class Exchange {
     this.sentAt = now;
     // An old connection closes after this response, so that its end fails no request.
     if (isOld(socket, now)) this.#request.shouldKeepAlive = false;
-    const { answerBy } = this.#message;
+    const { answerBy, nonce } = this.#message;
+    if (nonce !== undefined) this.#request.setHeader("quorate-nonce", String(nonce));
     if (answerBy !== undefined) {
       this.#request.setHeader("quorate-timeout", `${Math.max(Math.ceil(answerBy - now), 1)}ms`);
     } else if (this.#message.path === CHECK_PATH) {
@@ -102,7 +103,8 @@ export class Exchange {
       else chunks.push(chunk);
     });
     response.on("end", () => {
-      this.#finish({ status, headers, body: parse(chunks), role: headers["quorate-role"], sentAt: this.sentAt ?? 0 });
+      const { "quorate-role": role, "quorate-nonce": nonce } = headers;
+      this.#finish({ status, headers, body: parse(chunks), role, nonce, sentAt: this.sentAt ?? 0 });
     });
   }
 

@@ -1,4 +1,4 @@
-// Until when a check or report may be sent without being charged twice.
+// Until when a check or report may be sent without being charged twice by a cluster that ignores nonces.
 
 /** Nodes remember an `id` for a minute. */
 export const ID_KEPT_MS = 55_000;

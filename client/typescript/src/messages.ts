@@ -33,6 +33,8 @@ export interface Message {
   headers?: Readonly<Record<string, string>>;
   /** When the node should answer at the latest, on the clock of `performance.now()`. */
   answerBy?: number | undefined;
+  /** The header `Quorate-Nonce`. */
+  nonce?: number | undefined;
   /** It is not sent by one caller for itself, so it must carry nobody's trace context. */
   isDetached?: boolean;
 }
@@ -44,6 +46,8 @@ export interface Reply {
   body: Readonly<Record<string, unknown>> | undefined;
   /** The header `Quorate-Role`. */
   role: unknown;
+  /** The header `Quorate-Nonce`. */
+  nonce: unknown;
   sentAt: number;
 }
 
@@ -51,9 +55,10 @@ export interface Reply {
 export interface Failure {
   /**
    * `"rejected"`: the connection was refused or closed. `"interrupted"`: the call stopped waiting. `"crowded"`: the
-   * client's queue is full. `"late"`: see `Message.isTooLate`.
+   * client's queue is full. `"late"`: see `Message.isTooLate`. `"stale"`: its nonce was refused, and it cannot be sent
+   * again in this attempt.
    */
-  kind: "rejected" | "interrupted" | "crowded" | "late" | "other";
+  kind: "rejected" | "interrupted" | "crowded" | "late" | "stale" | "other";
   reason: string;
   mayHaveArrived: boolean;
 }

@@ -9,13 +9,14 @@ import type { CallOptions } from "./options.js";
 
 /** What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait. */
 const WAIT_MIN_MS = 1;
-const ROUND_MAX_MS = 60_000;
-/** Leaves time to ask a second node while the id of the check is remembered. It must exceed `QUEUE_EARLY_MS`. */
-const CHECK_ROUND_MAX_MS = 40_000;
+/** Leaves time to ask a second node within the minute of the id and the nonce. It must exceed `QUEUE_EARLY_MS`. */
+const ROUND_MAX_MS = 40_000;
 /** Keeps a denial that comes immediately from causing a busy loop. */
 const ROUND_MIN_MS = 1000;
 /** How long before its quota returns a call joins the queue of a node. */
 const QUEUE_EARLY_MS = 30_000;
+/** An attempt without an answer may be charged late. The next round must come while the nodes still know its id. */
+const UNCERTAIN_PAUSE_MAX_MS = 30_000;
 
 /** Returns the message for each wait that is left. */
 export function waitingMessage(path: string, body: object): (leftMs: number) => Message {
@@ -30,17 +31,20 @@ export function waitingMessage(path: string, body: object): (leftMs: number) => 
 
 /** Like `Caller.call`, for any `waitMs`. */
 export async function callInRounds(caller: Caller, spec: CallSpec, options: CallOptions): Promise<Reply> {
-  const roundMaxMs = spec.purpose === "check" ? CHECK_ROUND_MAX_MS : ROUND_MAX_MS;
   let leftMs = spec.waitMs ?? 0;
   let delayMs = 0;
+  let pauseMaxMs = Infinity;
+  const onUncertain = () => {
+    pauseMaxMs = UNCERTAIN_PAUSE_MAX_MS;
+  };
   for (;;) {
     const startsAt = performance.now() + delayMs;
-    const reply = await caller.call({ ...spec, waitMs: Math.min(leftMs, roundMaxMs), delayMs }, options);
-    if (reply.status !== 429 || leftMs <= roundMaxMs) return reply;
+    const reply = await caller.call({ ...spec, waitMs: Math.min(leftMs, ROUND_MAX_MS), delayMs, onUncertain }, options);
+    if (reply.status !== 429 || leftMs <= ROUND_MAX_MS) return reply;
     const { retryAfterMs } = readDecision(reply, 0);
     const elapsedMs = performance.now() - startsAt;
     if (retryAfterMs === undefined || retryAfterMs > leftMs - elapsedMs) return reply;
-    delayMs = Math.max(retryAfterMs - QUEUE_EARLY_MS, ROUND_MIN_MS - elapsedMs, 0);
+    delayMs = Math.min(Math.max(retryAfterMs - QUEUE_EARLY_MS, ROUND_MIN_MS - elapsedMs, 0), pauseMaxMs);
     leftMs = Math.max(leftMs - elapsedMs - delayMs, WAIT_MIN_MS);
   }
 }

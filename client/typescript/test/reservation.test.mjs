@@ -153,7 +153,7 @@ test("wait for quota is not restarted after a failure", async (t) => {
   again.respond(429, { admitted: false, limits: [] });
   await assert.rejects(reserving, { name: "DeniedError" });
   assert.deepEqual({ ...again.body, wait: first.body.wait }, first.body);
-  assert.match(again.body.wait, /^0h[1-5]?\ds/);
+  assert.match(again.body.wait, /^0h[1-3]?\ds/);
 });
 
 test("renewal gets a third of the time that the node has granted", async (t) => {
