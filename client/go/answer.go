@@ -28,9 +28,11 @@ type answer struct {
 		Responses             []answer
 		Error                 string
 		Code                  any // a string, except from a proxy
+		Nonce                 any // a number, except from a proxy
 	}
-	role string // from the header Quorate-Role
-	raw  []byte // the whole body, for the calls that are not decisions
+	role  string // from the header Quorate-Role
+	nonce nonce  // from the header Quorate-Nonce; 0 without one
+	raw   []byte // the whole body, for the calls that are not decisions
 }
 
 type quotaHeaders struct {

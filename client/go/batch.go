@@ -20,6 +20,8 @@ type batch struct {
 	isLate   []func() bool // the isTooLate of each check
 	size     int           // of all checks that were added, with a comma for each
 	answerBy time.Time     // the latest of the checks; zero if one of them has none
+	hasNonce bool          // one of the checks has one
+	nonce    nonce         // the lowest of the checks, because a higher one could charge a check twice
 	waiting  int           // callers that have not left
 
 	cancel    context.CancelFunc // ends the request; nil while the batch is collecting
@@ -38,6 +40,9 @@ func (b *batch) add(check outgoing) int {
 	isLater := !b.answerBy.IsZero() && check.answerBy.After(b.answerBy)
 	if len(b.checks) == 0 || check.answerBy.IsZero() || isLater {
 		b.answerBy = check.answerBy
+	}
+	if check.hasNonce && (!b.hasNonce || check.nonce < b.nonce) {
+		b.hasNonce, b.nonce = true, check.nonce
 	}
 	b.checks = append(b.checks, check.body)
 	b.onSent = append(b.onSent, check.onConnection)
@@ -101,6 +106,6 @@ func (b *batch) answerOf(index int) *answer {
 		}
 	}
 	own := &b.answer.Body.Responses[position]
-	own.role = b.answer.role
+	own.role, own.nonce = b.answer.role, b.answer.nonce
 	return own
 }

@@ -22,8 +22,9 @@ type call struct {
 	domain     string    // only with an operation
 	begunAt    time.Time // only if it can fail open; it may wait for a processor before its schedule starts
 	path       string
-	body       []byte // nil for a GET
-	repeatable bool   // it takes effect once, however often it arrives
+	body       []byte     // nil for a GET
+	repeatable bool       // it takes effect once, however often it arrives
+	nonce      *callNonce // nil unless it is a check with an id, a report or a reservation
 	lane       lane
 	timeout    time.Duration // applies if it is not 0, and shorter than Config.Timeout
 	wait       time.Duration // how long a node may wait before it answers
@@ -61,6 +62,7 @@ type attempts struct {
 	failedNodes     []*node // those that have failed by themselves, not by a timeout
 	hasTimedOut     bool    // an attempt has used up its time
 	wasCrowdedOut   bool    // an attempt was too late, or has timed out in the queue of a node that decided others
+	hasNonceExpired bool    // its nonce is fixed, and the cluster does not accept it
 
 	failedOpen        *answer // the latest answer in which the policies have failed open
 	hasFailedOpenLate bool    // it came at the announced time, so a new leader may be about to decide
@@ -120,11 +122,33 @@ func (t *attempts) findLeader(ctx context.Context) {
 
 // try makes one attempt, and returns the answer that ends the call, or nil.
 func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
-	out, end := t.outgoing(start), start.Add(t.schedule.patience(start, t.schedule.end))
+	end := start.Add(t.schedule.patience(start, t.schedule.end))
+	t.takeNonce()
+	for now := start; ; {
+		a := t.ask(ctx, n, t.outgoing(start, now), now, end)
+		if !t.isNonceRefused(a) {
+			return a
+		}
+		if !t.renewNonce(a) {
+			t.cause, t.hasNonceExpired = errTooLate, true
+			return nil
+		}
+		if now = time.Now(); ctx.Err() != nil || !now.Before(end) {
+			t.recordFailure(asUnavailable(n.failure(false, errStaleNonce)), nil, now)
+			return nil
+		}
+	}
+}
+
+// ask sends one request of an attempt. It returns the answer, or nil after it has noted a failure.
+func (t *attempts) ask(ctx context.Context, n *node, out outgoing, start, end time.Time) *answer {
 	var sentAt time.Time
 	out.onConnection = func() { sentAt = time.Now() }
 	decisions := n.decisions.Load()
 	a, err := t.send(ctx, n, out, end)
+	if err == nil && out.hasNonce {
+		t.client.rememberNonce(a)
+	}
 	if err == nil && a.isServerError() && !(t.call.isWaitingCheck() && a.needsNewerMembers()) {
 		err = n.failure(!a.isDeclined() && !a.isFull(), errors.New(a.refusal().Reason))
 	}
@@ -137,7 +161,7 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 		if a.isDecision() {
 			n.decisions.Add(1)
 		}
-		if t.failedOpen != nil && !a.isDecision() {
+		if t.failedOpen != nil && !a.isDecision() && !t.isNonceRefused(a) {
 			return t.failedOpen
 		}
 		return a
@@ -177,8 +201,12 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 	return nil
 }
 
-func (t *attempts) outgoing(now time.Time) outgoing {
+// outgoing returns the next request of the attempt that began at start.
+func (t *attempts) outgoing(start, now time.Time) outgoing {
 	out := outgoing{path: t.call.path, body: t.call.body, lane: t.call.lane}
+	if t.call.nonce != nil {
+		out.hasNonce, out.nonce = true, t.call.nonce.value
+	}
 	if t.idExpiry != nil {
 		out.isTooLate = t.idExpiry.hasPassed
 	}
@@ -191,7 +219,7 @@ func (t *attempts) outgoing(now time.Time) outgoing {
 	}
 	out.mayWait = out.lane == waitLane
 	if t.call.operation == OperationCheck {
-		out.answerBy = t.schedule.answerBy(now)
+		out.answerBy = t.schedule.answerBy(start, now)
 	}
 	return out
 }
@@ -243,7 +271,7 @@ func (t *attempts) recordFailure(failure *UnavailableError, a *answer, now time.
 // mayContinue reports whether another attempt is safe, and has a chance of a better answer.
 func (t *attempts) mayContinue() bool {
 	switch {
-	case t.isClusterFull && t.failsOpen():
+	case t.hasNonceExpired, t.isClusterFull && t.failsOpen():
 		return false
 	case !t.call.repeatable && (t.mayHaveHappened || t.isClusterFull):
 		return false
@@ -281,7 +309,7 @@ func (t *attempts) unavailable(ctx context.Context) error {
 	if wouldFailOpen && t.schedule.isUnfair(ctx, now) && !t.client.nodes.areAllIn(t.failedNodes) {
 		cause = fmt.Errorf("%w; %w", cause, errShortDeadline)
 	}
-	if t.isOwnOverload() {
+	if t.isOwnOverload() || t.hasNonceExpired { // Neither shows an outage, so the client must not admit the call.
 		cause = fmt.Errorf("%w; %w", cause, errOverloaded)
 	}
 	return &UnavailableError{MayHaveHappened: t.mayHaveHappened, Err: t.client.withCode(cause, t.code)}

@@ -82,7 +82,7 @@ func TestAnnouncedTimeFollowsOnlyTheClientsTimeout(t *testing.T) {
 	}{{4000 * ms, false, "3000ms"}, {4000 * ms, true, "1950ms"}, {1000 * ms, false, "950ms"}, {200 * ms, false, "180ms"}} {
 		s := newSchedule(ctx, &call{repeatable: c.repeatable}, c.timeout)
 		n := newClient(t, Config{}, closedURL(t)).nodes.all[0]
-		request, _ := n.newRequest(ctx, outgoing{path: checkPath, answerBy: s.answerBy(s.start)}, s.start)
+		request, _ := n.newRequest(ctx, outgoing{path: checkPath, answerBy: s.answerBy(s.start, s.start)}, s.start)
 		if got := request.Header.Get("Quorate-Timeout"); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}

@@ -29,10 +29,14 @@ func (c *Client) check(ctx context.Context, request *Request) (Decision, error) 
 	if err != nil {
 		return Decision{}, err
 	}
-	answer, err := c.decide(ctx, call{
+	check := call{
 		operation: OperationCheck, domain: request.domain(),
 		path: checkPath, body: body, repeatable: request.isRepeatable(), lane: checkLane,
-	})
+	}
+	if request.hasID() {
+		check.nonce = new(callNonce)
+	}
+	answer, err := c.decide(ctx, check)
 	if err != nil {
 		return Decision{}, err
 	}
@@ -75,7 +79,7 @@ func (c *Client) report(ctx context.Context, spent *Request, at time.Time) (Deci
 	}
 	answer, err := c.do(ctx, call{
 		operation: OperationReport, domain: spent.domain(),
-		path: reportPath, body: body, repeatable: true,
+		path: reportPath, body: body, repeatable: true, nonce: new(callNonce),
 	})
 	if err != nil {
 		return Decision{}, err

@@ -43,6 +43,7 @@ type clientState struct {
 	nodes    *nodes
 	outage   *outage
 	flood    flood
+	nonce    nonceMemory
 	wallTime func() time.Time // A test replaces it to suspend the machine.
 
 	open  context.Context // ends with Close, and bounds the work in the background

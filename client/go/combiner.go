@@ -163,6 +163,7 @@ func (n *node) sendBatch(ctx context.Context, b *batch, lane lane) {
 	body := b.blankBody()
 	b.answer, b.err = n.exchange(ctx, outgoing{
 		path: checkPath, body: body, lane: lane, answerBy: b.answerBy, isTooLate: b.isTooLate,
+		hasNonce: b.hasNonce, nonce: b.nonce,
 		onConnection: func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -21,6 +21,7 @@ var (
 	errOutage        = errors.New("the cluster has not decided for several seconds, so the client does not wait for it")
 	errOverloaded    = errors.New("this process has too many calls in flight to tell whether the cluster is unavailable")
 	errTooLate       = errors.New("the request was delayed for so long that sending it could charge it twice")
+	errStaleNonce    = errors.New("the node asked for the request again with a newer nonce, but no time was left")
 	errShortDeadline = errors.New("the deadline was too short to tell whether the cluster is unavailable")
 )
 

@@ -21,8 +21,10 @@ type outgoing struct {
 	path     string
 	body     []byte // nil for a GET
 	lane     lane
-	mayWait  bool      // the node may keep it waiting, so silence says nothing about the node
-	isProbe  bool      // it asks only whether the cluster decides
+	mayWait  bool // the node may keep it waiting, so silence says nothing about the node
+	isProbe  bool // it asks only whether the cluster decides
+	hasNonce bool // nonce is sent, even if it is 0
+	nonce    nonce
 	answerBy time.Time // announced to the node, unless it is zero
 
 	// onConnection, if set, runs once a connection is ready, and may still fill the body.
@@ -91,7 +93,11 @@ func (n *node) roundTrip(ctx context.Context, out outgoing) (*answer, error) {
 	if _, err := body.ReadFrom(io.LimitReader(response.Body, answerBytesMax)); err != nil {
 		return nil, n.failure(true, cmp.Or(context.Cause(ctx), err))
 	}
-	return newAnswer(response, body.Bytes()), nil
+	a := newAnswer(response, body.Bytes())
+	if out.hasNonce {
+		a.nonce = nonceIn(response.Header)
+	}
+	return a, nil
 }
 
 func (n *node) newRequest(ctx context.Context, out outgoing, now time.Time) (*http.Request, error) {
@@ -114,6 +120,9 @@ func (n *node) newRequest(ctx context.Context, out outgoing, now time.Time) (*ht
 	} else if out.path == checkPath {
 		// Without the header, a node does not fail open early for a check with an id.
 		request.Header.Set("Quorate-Timeout", "3000ms")
+	}
+	if out.hasNonce {
+		request.Header.Set(nonceHeader, strconv.FormatUint(uint64(out.nonce), 10))
 	}
 	if out.isProbe {
 		request.Header.Set("Quorate-Probe", "true")

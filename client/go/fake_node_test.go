@@ -81,6 +81,14 @@ func (r *fakeRequest) hangUp() {
 	r.respond <- func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 }
 
+// wait returns how long the node is to wait for quota.
+func (r *fakeRequest) wait() time.Duration {
+	var body struct{ Wait string }
+	_ = json.Unmarshal([]byte(r.body), &body)
+	wait, _ := time.ParseDuration(body.Wait)
+	return wait
+}
+
 // clientIDs returns whom a single or combined request charges.
 func (r *fakeRequest) clientIDs() (ids []string, isCombined bool) {
 	type check struct{ Descriptors [][]struct{ Value string } }

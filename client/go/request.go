@@ -35,9 +35,9 @@ func (r *Request) hits(byDefault int64) int64 {
 }
 
 // isRepeatable reports whether a check takes effect once, however often it arrives.
-func (r *Request) isRepeatable() bool {
-	return r.ID != "" || r.ExactlyOnce || r.onlyReads()
-}
+func (r *Request) isRepeatable() bool { return r.hasID() || r.onlyReads() }
+
+func (r *Request) hasID() bool { return r.ID != "" || r.ExactlyOnce }
 
 func (r *Request) onlyReads() bool {
 	for _, cost := range r.Costs {

@@ -89,7 +89,7 @@ func (c *Client) reserve(ctx context.Context, estimate *Request, options Reserve
 	}
 	fields := body[len("{"):]
 	request := call{
-		operation: OperationReserve, domain: estimate.domain(), repeatable: true,
+		operation: OperationReserve, domain: estimate.domain(), repeatable: true, nonce: new(callNonce),
 		wait: c.waitWithin(ctx, options.Wait),
 		withWait: func(left time.Duration) (string, []byte) {
 			if options.Wait > 0 {

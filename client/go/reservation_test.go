@@ -2,7 +2,6 @@ package quorate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -92,18 +91,12 @@ func TestWaitForQuotaEndsBeforeTheDeadlineAndIsNotRestarted(t *testing.T) {
 		_, err := c.Reserve(ctx, Request{}, ReserveOptions{Wait: time.Minute})
 		result <- err
 	}()
-	waitOf := func(request *fakeRequest) time.Duration {
-		var body struct{ Wait string }
-		_ = json.Unmarshal([]byte(request.body), &body)
-		wait, _ := time.ParseDuration(body.Wait)
-		return wait
-	}
 	first := expectPath(t, fake, "/v1/holds")
 	first.hangUp()
 	again := expectPath(t, fake, "/v1/holds")
 	again.reply(429, `{"admitted":false,"limits":[]}`)
-	if waitOf(first) >= patience || waitOf(again) >= waitOf(first) {
-		t.Errorf("the node was to wait %v, and then %v", waitOf(first), waitOf(again))
+	if first.wait() >= patience || again.wait() >= first.wait() {
+		t.Errorf("the node was to wait %v, and then %v", first.wait(), again.wait())
 	}
 	if err := receive(t, result); !errors.As(err, new(*DeniedError)) {
 		t.Errorf("got %v", err)

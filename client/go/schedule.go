@@ -18,19 +18,19 @@ const (
 
 // A schedule divides the time of a call among its attempts.
 type schedule struct {
-	start          time.Time
-	waitEnd        time.Time // until then a node may keep the call waiting
-	ownEnd         time.Time // by the client's timeout
-	end            time.Time // ownEnd, or the caller's deadline if that is earlier
-	repeatable     bool
-	isWaitingCheck bool
+	start         time.Time
+	waitEnd       time.Time // until then a node may keep the call waiting
+	ownEnd        time.Time // by the client's timeout
+	end           time.Time // ownEnd, or the caller's deadline if that is earlier
+	repeatable    bool
+	waitsForQuota bool
 }
 
 func newSchedule(ctx context.Context, call *call, timeout time.Duration) schedule {
 	if call.timeout > 0 {
 		timeout = min(timeout, call.timeout)
 	}
-	s := schedule{start: time.Now(), repeatable: call.repeatable, isWaitingCheck: call.isWaitingCheck()}
+	s := schedule{start: time.Now(), repeatable: call.repeatable, waitsForQuota: call.waitsForQuota()}
 	s.waitEnd = s.start.Add(call.wait)
 	s.ownEnd = s.waitEnd.Add(timeout)
 	s.end = s.ownEnd
@@ -51,16 +51,16 @@ func (s *schedule) patience(now, end time.Time) time.Duration {
 	// The other half of the time is for the next node.
 	wait := s.waitLeft(now)
 	patience := min(left, wait+max((left-wait)/2, fairTime))
-	if s.isWaitingCheck {
-		return min(patience, checkAttemptMax)
+	if s.waitsForQuota {
+		return min(patience, waitingAttemptMax)
 	}
 	return patience
 }
 
-// answerBy returns by when a node should answer a check, or zero if it does so anyway. It ignores
-// the caller's deadline, with which a caller could make a policy fail open.
-func (s *schedule) answerBy(now time.Time) time.Time {
-	patience := s.patience(now, s.ownEnd) - s.waitLeft(now) // The node adds the wait itself.
+// answerBy returns by when a node should answer a check whose attempt began at start, or zero if it
+// does so anyway. It ignores the caller's deadline, with which a caller could make a policy fail open.
+func (s *schedule) answerBy(start, now time.Time) time.Time {
+	patience := s.patience(start, s.ownEnd) - now.Sub(start) - s.waitLeft(now) // The node adds the wait itself.
 	announced := patience - min(returnTripMax, patience/10)
 	if announced >= nodeTimeout {
 		return time.Time{}

@@ -124,6 +124,7 @@ func (u *upkeep) readSettlement(a *answer, used Usage) (Settlement, error) {
 func (u *upkeep) refundLost(request call) {
 	request.operation = "" // No caller waits for it any more.
 	request.wait = 0       // Waiting would take quota and a connection from callers that still want them.
+	request.nonce.isForRefund = true
 	u.insist(request, func(a *answer) {
 		if a.Body.Hold.ID != "" {
 			_, _ = u.settle(a.Body.Hold, Usage{Hits: new(int64), Costs: u.noCosts()})

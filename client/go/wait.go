@@ -10,15 +10,15 @@ const (
 	// waitMin is sent when a wait has run out. A request without a wait could start a block, and
 	// would pass those that wait.
 	waitMin = time.Millisecond
-	// roundMax is the longest wait that a node accepts.
-	roundMax = time.Minute
 	// roundMin keeps a denial that comes immediately from causing a busy loop.
 	roundMin = time.Second
 	// queueEarly is how long before its quota returns a call joins the queue of a node.
 	queueEarly = 30 * time.Second
-	// These leave a check time to ask a second node within idKept. A round must exceed queueEarly.
-	checkRoundMax   = 40 * time.Second
-	checkAttemptMax = 50 * time.Second
+	// These leave time to ask a second node while the nonce is valid. A round must exceed queueEarly.
+	roundMax          = 40 * time.Second
+	waitingAttemptMax = 45 * time.Second
+	// uncertainPauseMax lets a round find the id of an attempt that was charged late, before nodes forget it.
+	uncertainPauseMax = 30 * time.Second
 )
 
 // A Waiter waits for a turn, as [Client.Wait] does.
@@ -48,7 +48,7 @@ func (c *Client) wait(ctx context.Context, request *Request, atMost time.Duratio
 		return Decision{}, err
 	}
 	answer, err := c.decideInRounds(ctx, call{
-		operation: OperationCheck, domain: request.domain(), repeatable: true, lane: waitLane,
+		operation: OperationCheck, domain: request.domain(), repeatable: true, nonce: new(callNonce), lane: waitLane,
 		wait: c.waitWithin(ctx, atMost),
 		withWait: func(left time.Duration) (string, []byte) {
 			return checkPath, fmt.Appendf(nil, `{"wait":%q,%s`, duration(max(left, waitMin)), body[len("{"):])
@@ -64,19 +64,17 @@ func (c *Client) wait(ctx context.Context, request *Request, atMost time.Duratio
 	return c.readDecision(answer, request.hits(1))
 }
 
-// decideInRounds is like decide for a call whose wait may be longer than a node accepts.
+// decideInRounds is like decide for a call whose wait may be longer than roundMax.
 func (c *Client) decideInRounds(ctx context.Context, call call) (*answer, error) {
-	longest := checkRoundMax
 	var closed <-chan struct{} // Checks still work after Close.
 	if call.operation == OperationReserve {
-		longest = roundMax
 		closed = c.open.Done()
 	}
 	for left := call.wait; ; {
 		start := time.Now()
-		call.wait = min(left, longest)
+		call.wait = min(left, roundMax)
 		a, err := c.decide(ctx, call)
-		if err != nil || left <= longest || !a.isDecision() || a.Body.Admitted {
+		if err != nil || left <= roundMax || !a.isDecision() || a.Body.Admitted {
 			return a, err
 		}
 		retry := time.Duration(a.retryAfterMs()) * time.Millisecond
@@ -84,7 +82,7 @@ func (c *Client) decideInRounds(ctx context.Context, call call) (*answer, error)
 			return a, nil
 		}
 		select {
-		case <-time.After(max(retry-queueEarly, roundMin-time.Since(start))):
+		case <-time.After(pauseAfterRound(retry, time.Since(start), call.nonce.mayBeChargedLate)):
 		case <-ctx.Done():
 		case <-closed:
 			return nil, ErrClosed
@@ -97,6 +95,15 @@ func (c *Client) decideInRounds(ctx context.Context, call call) (*answer, error)
 		}
 		left = max(left-time.Since(start), waitMin)
 	}
+}
+
+// pauseAfterRound returns when the next round begins, after a denial whose quota returns in retry.
+func pauseAfterRound(retry, roundTook time.Duration, mayBeChargedLate bool) time.Duration {
+	pause := max(retry-queueEarly, roundMin-roundTook)
+	if mayBeChargedLate {
+		return min(pause, uncertainPauseMax)
+	}
+	return pause
 }
 
 // waitWithin shortens a wait for quota so that a denial arrives before the deadline of ctx.
