@@ -28,6 +28,7 @@ class Arrival:
     def __init__(self, url: str, content: bytes, headers: Message, connection: socket.socket) -> None:
         self.path, self.headers = urlsplit(url).path, headers
         self._url, self._content, self._connection = url, content, connection
+        self.response_headers: dict[str, str] = {}
         self.response: Future[tuple[int, bytes] | None] = Future()
 
     @property
@@ -74,6 +75,8 @@ class Gate:
                 if response := arrival.response.result(PATIENCE):
                     with suppress(OSError):
                         self.send_response_only(response[0])
+                        for name, value in arrival.response_headers.items():
+                            self.send_header(name, value)
                         self.end_headers()
                         self.wfile.write(response[1])
 

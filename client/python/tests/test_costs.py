@@ -161,6 +161,8 @@ def test_task_cancelled_while_it_reserves_gives_back_hits_and_costs(
 
     async def main() -> None:
         async with AsyncClient(billing.urls, timeout=30) as client:
+            # This fetches a nonce, so that the reservation's first request is granted.
+            await client.check({"team": f"other-{name}"}, domain="llm", exactly_once=True)
             billing.freeze(0)
             try:
                 task = asyncio.create_task(reserve(client))

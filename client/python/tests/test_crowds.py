@@ -245,7 +245,8 @@ def test_blocks_cancelled_in_the_queue_send_nothing(
 
     with caplog.at_level("INFO", logger="httpx"):
         asyncio.run(main())
-    assert re.findall(r"/v1/\w+", caplog.text) == ["/v1/report"] * 2
+    # Each report is refused once, because a new client has no nonce.
+    assert re.findall(r"/v1/\w+", caplog.text) == ["/v1/report"] * 4
 
 
 @pytest.mark.usefixtures("two_turns")

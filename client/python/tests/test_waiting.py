@@ -37,7 +37,7 @@ def attempt_times(monkeypatch: pytest.MonkeyPatch, failure: Failure, timeout: fl
             event = failure
 
 
-@pytest.mark.parametrize(("timeout", "times"), [(6, [0, 42, 44.001]), (60, [0, 50])])
+@pytest.mark.parametrize(("timeout", "times"), [(6, [0, 42, 44.001]), (60, [0, 45])])
 def test_check_leaves_a_silent_node_while_its_id_is_kept(
     monkeypatch: pytest.MonkeyPatch, timeout: float, times: list[float]
 ) -> None:
@@ -45,7 +45,7 @@ def test_check_leaves_a_silent_node_while_its_id_is_kept(
     assert attempt_times(monkeypatch, silence, timeout, is_check=True) == pytest.approx(times)
 
 
-@pytest.mark.parametrize(("code", "last"), [(None, 5), ("not_ready", 60)])
+@pytest.mark.parametrize(("code", "last"), [(None, 5), ("not_ready", 40)])
 def test_reservation_gives_up_after_its_timeout_unless_nodes_restart(
     monkeypatch: pytest.MonkeyPatch, code: str | None, last: float
 ) -> None:

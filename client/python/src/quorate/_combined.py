@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from ._nonce import NONCE
 from ._steps import ENCODER, ROLE, Failure, Reply, Send
 
 Outcome = Reply | Failure | None
@@ -19,7 +20,11 @@ def combine(checks: Sequence[Send], timeout: float) -> Send:
     # If no connection is made, each check must learn that while it has time for another node.
     connect_timeout = min(check.connect_timeout for check in checks)
     send_by = min(check.send_by for check in checks)
-    return replace(checks[0], content=content, connect_timeout=connect_timeout, timeout=timeout, send_by=send_by)
+    # A higher nonce than its own could let a check be charged after its id is forgotten.
+    nonce = min((check.nonce for check in checks if check.nonce is not None), default=None)
+    return replace(
+        checks[0], content=content, connect_timeout=connect_timeout, timeout=timeout, send_by=send_by, nonce=nonce
+    )
 
 
 def split(checks: Sequence[Send], answer: Reply | Failure) -> Sequence[Outcome]:
@@ -47,4 +52,6 @@ def _outcome(check: Send, response: Any, whole: Reply) -> Reply | None:
     headers = dict(response.get("headers", {}))
     if ROLE in whole.headers:
         headers[ROLE] = whole.headers[ROLE]
+    if check.nonce is not None and NONCE in whole.headers:
+        headers[NONCE] = whole.headers[NONCE]
     return Reply(check, int(response["status"]), headers, ENCODER.encode(response["body"]).encode())

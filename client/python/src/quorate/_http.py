@@ -13,6 +13,7 @@ import httpx
 
 from ._credentials import Token, Trust
 from ._nodes import Nodes
+from ._nonce import NONCE
 from ._steps import LOST_ID, Failure, Reply, Send, now
 
 REPLY_BYTES_MAX = 16 << 20
@@ -78,6 +79,8 @@ class Exchange:
         elif step.is_check:
             # Without the header, a node does not fail open early for a check with an id.
             headers["quorate-timeout"] = "3000ms"
+        if step.nonce is not None:
+            headers[NONCE] = str(step.nonce)
         if step.node.address is not None:
             # The node's certificate is for the name.
             headers["host"], extensions["sni_hostname"] = url.netloc.decode(), url.raw_host.decode()

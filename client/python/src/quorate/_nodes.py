@@ -13,6 +13,8 @@ from typing import NamedTuple, NoReturn
 
 import httpx
 
+from ._nonce import LatestNonce
+
 ATTEMPTS_MIN = 3
 """Even a single address may have many nodes behind it, and each new connection may reach another one. A
 timeout is divided among no more than this many attempts."""
@@ -91,6 +93,7 @@ class Nodes:
         self._prefer_leader = prefer_leader
         self.leader: Node | None = None
         """The node that last said so, whether or not the client prefers it."""
+        self.nonce = LatestNonce()
         self._searched_at = -math.inf
         self._has_resolved = False
         self._failed_at: dict[Node, float] = {}

@@ -20,9 +20,10 @@ from ._mistakes import (
     warn_of_unused_hits,
 )
 from ._nodes import Nodes
+from ._nonce import nonce_in_refusal
 from ._process import PerProcess
-from ._steps import Pause, Reply, Request, Steps, call, duration, insist, turn
-from ._waiting import WAIT_MIN, Wait
+from ._steps import WAIT_MIN, Attempts, Pause, Reply, Request, Steps, call, duration, insist, turn
+from ._waiting import Wait
 from ._warnings import Warnings, log
 from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled
 from .errors import Denied, QuorateError, RequestRejected, Unavailable
@@ -59,6 +60,8 @@ class Reservation(Holding):
         self._body = {**body, "id": new_id(), "ttl": duration(ttl), "slots": whole(slots)}
         self._wait = check_wait(wait)
         self._choice = choice
+        self._attempts = Attempts()
+        """Of the latest round that was sent. A refund needs their nonce."""
         self._path: str | None = None
         self._used: int | None = None
         """None until hits are counted."""
@@ -152,16 +155,16 @@ class Reservation(Holding):
             raise Denied(decision)
         return decision
 
-    def _note_sent(self) -> None:
-        self._was_sent = True
+    def _note_sent(self, attempts: Attempts) -> None:
+        self._attempts, self._was_sent = attempts, True
 
     def _reserve(self, request: Request) -> Steps[Decision]:
         if self._wait > 0:
             reply = yield from Wait(self._nodes, request, self._timeout, self._note_sent).run(self._wait)
         else:
             left = yield from turn("ask", self._timeout)
-            self._note_sent()
-            reply = yield from call(self._nodes, request, left)
+            self._note_sent(Attempts())
+            reply = yield from call(self._nodes, request, left, attempts=self._attempts)
         decision, body = read_decision(reply, self._body["hits"])
         warn_of_unused_amounts(self._warnings, decision, self._body["hits"])
         if decision:
@@ -239,7 +242,13 @@ class Reservation(Holding):
     def _find_and_refund(self, timeout: float) -> Steps[None]:
         """The request has an id, so its repetition returns the reservation that it may have made."""
         request = Request("POST", "/v1/holds", self._body)
-        reply = yield from call(self._nodes, request.with_wait(WAIT_MIN) if self._wait else request, timeout)
+        if self._wait:
+            request = request.with_wait(WAIT_MIN)
+        attempts = Attempts(nonce=self._attempts.nonce or 0, is_refund=True)
+        reply = yield from call(self._nodes, request, timeout, attempts=attempts)
+        # Nothing is reserved, and the nodes would refuse a delayed copy too.
+        if nonce_in_refusal(reply.status, reply.body) is not None:
+            return
         # An earlier round, or `_undo`, has refunded it.
         if reply.error_code() != "reservation_ended" and (refund := self._refund_of(read(reply, 200, 429))):
             yield from self._settle_later(refund, timeout)

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeVar
 
 from ._nodes import ATTEMPTS_MIN, Node, Nodes
+from ._nonce import STALE_NONCE, LatestNonce, is_valid, nonce_in_refusal
 from .errors import Overloaded, Unavailable, Unencodable
 
 T = TypeVar("T")
@@ -25,6 +26,8 @@ RETRY_PAUSE = 0.2
 ID_KEPT = 55.0
 """Nodes remember the id of a check or report for a minute, so a later repetition could be charged again."""
 LOST_ID = "this process was paused or busy for so long that a repetition could be charged twice"
+WAIT_MIN = 0.001
+"""What is sent when a wait has run out. A request without one could start a block, and would pass those that wait."""
 NO_ANSWER = frozenset({408, 500, 502, 503, 504})
 """Statuses after which another node may still answer."""
 ROLE = "quorate-role"
@@ -88,6 +91,11 @@ class Request:
         """Whether it is safe to repeat only within `ID_KEPT`."""
         return self.path in ("/v1/check", "/v1/report") and "id" in (self.body or {})
 
+    @property
+    def needs_nonce(self) -> bool:
+        """Whether it is a check, report or reservation with an id."""
+        return self.body is not None and "id" in self.body and self.path in ("/v1/check", "/v1/report", "/v1/holds")
+
     def with_wait(self, seconds: float) -> Request:
         """Lets the node keep its answer back. The request must have a body or a query."""
         if self.body is None:
@@ -121,6 +129,8 @@ class Send:
     """How much of `timeout` the node may spend waiting."""
     send_by: float = math.inf
     """As `Attempts.send_by`. It is checked at the write, because the process may be paused at any time before."""
+    nonce: int | None = None
+    """As `Attempts.nonce`."""
 
     @property
     def announced_timeout(self) -> float | None:
@@ -247,6 +257,12 @@ NODE_CODES = frozenset({"not_joined", "not_ready", "removed", "overloaded"})
 """With these, nothing was changed, and another node may decide."""
 FULL_CODES = frozenset({"disk_full", "counters_full", "memory_full"})
 """With these, nothing was changed, and every node would say the same."""
+TOO_LATE = Failure(
+    "the nodes may have forgotten the request's id, so a repetition could be charged twice",
+    may_have_arrived=False,
+    is_overload=True,
+)
+"""Ends a call whose fixed nonce has expired. The nodes work, so the call must not fail open."""
 
 
 @dataclass
@@ -259,6 +275,15 @@ class Attempts:
     may_have_happened: bool = False
     send_by: float = math.inf
     """The time of `now` after which nodes may have forgotten the request's id."""
+    nonce: int | None = None
+    """Of the latest request. None if the call sends none."""
+    is_refund: bool = False
+    """Whether the call looks for what an earlier one has reserved. It keeps that call's nonce, even 0."""
+
+    @property
+    def has_fixed_nonce(self) -> bool:
+        """Whether a later nonce could let the request be charged twice."""
+        return self.is_refund or (self.may_have_happened and bool(self.nonce))
 
     def add(self, may_have_arrived: bool, code: str | None) -> None:
         if not may_have_arrived:
@@ -270,10 +295,12 @@ class Attempts:
         self.may_have_arrived = True
         self.may_have_happened |= code not in NODE_CODES and code not in FULL_CODES
 
-    def begin(self, request: Request) -> None:
+    def begin(self, request: Request, latest: LatestNonce) -> None:
         """Notes that an attempt begins. `send_by` counts from the first one that may take effect."""
         if request.has_short_lived_id and not self.may_have_happened:
             self.send_by = now() + ID_KEPT
+        if request.needs_nonce and not self.has_fixed_nonce:
+            self.nonce = latest.fresh(now())
 
     def may_have_lost_id(self) -> bool:
         """Whether nodes may have charged the request, and forgotten its id since."""
@@ -338,7 +365,7 @@ def attempt(
     timeout: float,
     is_waiting: bool = False,
     is_alone: bool = False,
-    send_by: float = math.inf,
+    attempts: Attempts | None = None,
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure.
 
@@ -359,13 +386,25 @@ def attempt(
         headers=request.headers,
         undo=request.undo,
         wait=request.wait,
-        send_by=send_by,
+        send_by=attempts.send_by if attempts else math.inf,
+        nonce=attempts.nonce if attempts else None,
     )
-    event = yield send
-    if isinstance(event, HandedBack) and event.is_slow and not send.is_slow:
-        event = yield from _resend(replace(send, is_slow=True), event.left)
-    if isinstance(event, HandedBack):
-        event = yield from _resend(replace(send, is_alone=True), event.left)
+    while True:
+        event = yield send
+        if isinstance(event, HandedBack) and event.is_slow and not send.is_slow:
+            event = yield from _resend(replace(send, is_slow=True), event.left)
+        if isinstance(event, HandedBack):
+            event = yield from _resend(replace(send, is_alone=True), event.left)
+        if send.nonce is None or attempts is None or not isinstance(event, Reply):
+            break
+        nodes.nonce.note_headers(event.headers, now())
+        if (current := nonce_in_refusal(event.status, event.body)) is None:
+            break
+        nodes.nonce.note_refusal(current, now())
+        following = _after_refusal(request, event, current, attempts)
+        if not isinstance(following, Send):
+            return following
+        send = following
     if isinstance(event, Failure) and event.is_overload:
         return event
     if not isinstance(event, Reply):
@@ -382,6 +421,35 @@ def attempt(
     else:
         nodes.note_answer(node, event.headers.get(ROLE))
     return event
+
+
+def _after_refusal(request: Request, refusal: Reply, current: int, attempts: Attempts) -> Send | Reply | Failure:
+    """Returns what to send to the node that has refused a nonce, or how the attempt ends."""
+    if attempts.is_refund:
+        return refusal
+    if not attempts.has_fixed_nonce:
+        attempts.nonce = current
+    elif not is_valid(attempts.nonce or 0, current):
+        attempts.send_by = -math.inf
+        return TOO_LATE
+    send, at = refusal.send, now()
+    spent = at - send.at
+    left = send.timeout - spent
+    if left <= 0:
+        # A refusal that is read after its timeout shows a stall of this process, which must not use up the call's time.
+        reason = f"{send.url}: timed out before the request was sent with a current nonce"
+        return Failure(reason, may_have_arrived=False, code=STALE_NONCE, stalled=-left)
+    if send.wait > 0:
+        request = request.with_wait(max(send.wait - spent, WAIT_MIN))
+    return replace(
+        send,
+        content=request.content,
+        wait=request.wait,
+        connect_timeout=min(send.connect_timeout, left),
+        timeout=left,
+        at=at,
+        nonce=attempts.nonce,
+    )
 
 
 def _resend(send: Send, left: float) -> Steps[Event]:
@@ -422,9 +490,9 @@ def call(
         # A node that does not answer leaves time for the others.
         share = max(left - wait_left, timeout / ATTEMPTS_MIN) / min(len(order) - i, ATTEMPTS_MIN)
         patience = min(share + wait_left, left) if request.is_repeatable else left
-        attempts.begin(request)
+        attempts.begin(request, nodes.nonce)
         try:
-            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, has_timed_out, attempts.send_by)
+            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, has_timed_out, attempts)
         except Unavailable as error:
             reasons[str(error)], kind = None, type(error)
             break
@@ -455,7 +523,9 @@ def call(
 
 
 def is_final(nodes: Nodes, request: Request, failure: Failure) -> bool:
-    """Whether a node's error ends the call, although another attempt would be safe."""
+    """Whether a failure ends the call, although there is time for another attempt."""
+    if failure is TOO_LATE:
+        return True
     if failure.code in FULL_CODES:
         return request.fails_open or not request.is_repeatable
     return failure.code in NODE_CODES and not request.is_repeatable and not nodes.is_any_healthy()

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
 
 from ._nodes import ATTEMPTS_MIN, Nodes
+from ._nonce import STALE_NONCE
 from ._steps import (
     ID_KEPT,
     LOST_ID,
     RETRY_PAUSE,
+    WAIT_MIN,
     Attempts,
     Pause,
     Reply,
@@ -24,16 +27,16 @@ from ._steps import (
 from .answers import read_decision
 from .errors import Overloaded, Unavailable
 
-WAIT_MIN = 0.001
-"""What is sent when a wait has run out. A request without one could start a block, and would pass those that wait."""
-ROUND_MAX = 60.0
+ROUND_MAX = 40.0
+"""Leaves time to ask a second node within `ID_KEPT` and the nonce's minute. It must exceed `QUEUE_EARLY`."""
 ROUND_MIN = 1.0
 """Keeps a denial that comes immediately from causing a busy loop."""
 QUEUE_EARLY = 30.0
 """How many seconds before its quota returns a call joins the queue of a node."""
-CHECK_ROUND_MAX = 40.0
-"""Leaves a check time to ask a second node within `ID_KEPT`. It must exceed `QUEUE_EARLY`."""
-CHECK_ATTEMPT_MAX = 50.0
+ATTEMPT_MAX = 45.0
+"""When a call leaves a silent node. Its nonce may have been 10 s old at the start, and must still be valid."""
+UNCERTAIN_PAUSE_MAX = 30.0
+"""An attempt without an answer may be charged late. The next round must find its id before the nodes forget it."""
 RESOLVER_POLL = 0.005
 
 
@@ -41,7 +44,7 @@ class Wait:
     """The wait of one request, which has an id."""
 
     def __init__(
-        self, nodes: Nodes, request: Request, timeout: float, on_send: Callable[[], None] = lambda: None
+        self, nodes: Nodes, request: Request, timeout: float, on_send: Callable[[Attempts], None] = lambda _: None
     ) -> None:
         self._nodes = nodes
         self._request = request
@@ -54,21 +57,22 @@ class Wait:
         end = time.monotonic() + seconds
         yield from self._until_resolved(min(end, time.monotonic() + self._timeout / 4))
         yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", end - time.monotonic())
-        round_max = CHECK_ROUND_MAX if self._request.is_check else ROUND_MAX
+        pause_max = math.inf
         while True:
-            start = time.monotonic()
-            reply = yield from self._round(min(end, start + round_max))
-            if reply.status != 429 or end <= start + round_max:
+            start, attempts = time.monotonic(), Attempts()
+            reply = yield from self._round(min(end, start + ROUND_MAX), attempts)
+            if reply.status != 429 or end <= start + ROUND_MAX:
                 return reply
             retry_ms = read_decision(reply, 0)[0].retry_after_ms
             if retry_ms is None or retry_ms / 1000 > end - time.monotonic():
                 return reply
+            if attempts.may_have_happened:
+                pause_max = UNCERTAIN_PAUSE_MAX
             pause = max(retry_ms / 1000 - QUEUE_EARLY, start + ROUND_MIN - time.monotonic(), 0.0)
-            yield Pause(pause, ends_on_close=True)
+            yield Pause(min(pause, pause_max), ends_on_close=True)
 
-    def _round(self, end: float) -> Steps[Reply]:
+    def _round(self, end: float, attempts: Attempts) -> Steps[Reply]:
         """Unlike `call`, it returns to nodes that have failed, because all of them may restart during one wait."""
-        attempts = Attempts()
         undecided: Reply | None = None
         reason = ""
         kind = Unavailable
@@ -89,13 +93,13 @@ class Wait:
             wait = max(end - time.monotonic(), WAIT_MIN)
             share = timeout / ATTEMPTS_MIN
             node = self._nodes.leader_first()[0]
-            self._on_send()
             sent = self._request.with_wait(wait)
-            patience = min(wait + share, CHECK_ATTEMPT_MAX) if sent.is_check else wait + share
+            patience = min(wait + share, ATTEMPT_MAX)
             sent_at = time.monotonic()
-            attempts.begin(sent)
+            attempts.begin(sent, self._nodes.nonce)
+            self._on_send(attempts)
             outcome = yield from attempt(
-                self._nodes, node, sent, share, patience, is_waiting=True, is_alone=True, send_by=attempts.send_by
+                self._nodes, node, sent, share, patience, is_waiting=True, is_alone=True, attempts=attempts
             )
             late_attempts += time.monotonic() >= end
             if isinstance(outcome, Reply):
@@ -109,7 +113,7 @@ class Wait:
                 kind = Overloaded
             attempts.add(outcome.may_have_arrived, outcome.code)
             has_waited = outcome.may_have_arrived and time.monotonic() - sent_at > share
-            if has_waited or outcome.code == "not_ready":
+            if has_waited or outcome.code in ("not_ready", STALE_NONCE):
                 failing_since = time.monotonic()
             # Callers of `reserve` rely on learning of a dead cluster long before their wait ends.
             gives_up = not sent.is_check and time.monotonic() - failing_since >= self._timeout
