@@ -19,11 +19,14 @@ pub struct ErrorBody {
     /// The invalid fields of the body, for programs. Absent for any other error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
+    /// A valid [nonce](../http.md#delayed-requests). Only with the code `stale_nonce`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nonce: Option<u64>,
 }
 
 impl ErrorBody {
     pub fn new(code: ErrorCode, error: impl Into<String>) -> Self {
-        Self { error: error.into(), code, faults: Vec::new() }
+        Self { error: error.into(), code, faults: Vec::new(), nonce: None }
     }
 }
 

@@ -80,7 +80,7 @@ pub use log::accounts::{
     EventCursor, Figures, GivenBack, PeriodTerms, TOTAL_MAX, Trace,
 };
 pub use log::command::{
-    Attempt, Batch, Charge, Command, CounterId, Lease, Part, PolicyChange, RequestKey, ReservationCommand,
+    Attempt, AttemptKind, Batch, Charge, Command, CounterId, Lease, Part, PolicyChange, RequestKey, ReservationCommand,
     ReservationId, Reserve, Run, Sequence, SessionId,
 };
 pub use log::encoded::{
@@ -88,6 +88,7 @@ pub use log::encoded::{
     encode_outcomes,
 };
 pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
+pub use log::nonce::Nonce;
 pub use log::other_calendars::OtherCalendars;
 pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, OverflowRole, PlanForgotten,

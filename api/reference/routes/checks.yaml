@@ -98,6 +98,7 @@ paths:
         `Idempotency-Key` gets 400, so give each check its own `id` instead.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
+      - $ref: '#/components/parameters/Nonce'
       - name: Quorate-Timeout
         in: header
         description: How long the node waits for a decision, such as `500ms`. It waits at least 50 ms and at most 3 s.
@@ -131,6 +132,7 @@ paths:
             RateLimit-Policy: {$ref: '#/components/headers/RateLimitPolicy'}
             RateLimit: {$ref: '#/components/headers/RateLimit'}
             Quorate-Role: {$ref: '#/components/headers/Role'}
+            Quorate-Nonce: {$ref: '#/components/headers/Nonce'}
             X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
           content:
             application/json:
@@ -149,7 +151,7 @@ paths:
             The body was too slow, or the client [half-closed its connection](../http.md#requests) while the check waited.
           content: *error
         '409':
-          description: The `id` was used for a different request (`id_reused`). Nothing was charged.
+          description: The `id` was used for a different request (`id_reused`), or the nonce is not valid (`stale_nonce`). Nothing was charged.
           content: *error
         '413':
           description: The body is longer than 3,968,000 bytes (256 KiB with `wait`), or the request touches [too many counters](../size-limits.md#requests).
@@ -161,6 +163,7 @@ paths:
             RateLimit: {$ref: '#/components/headers/RateLimit'}
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
             Quorate-Role: {$ref: '#/components/headers/Role'}
+            Quorate-Nonce: {$ref: '#/components/headers/Nonce'}
             X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
           content:
             application/json:
@@ -183,6 +186,7 @@ paths:
         example.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
+      - $ref: '#/components/parameters/Nonce'
       requestBody:
         required: true
         content:
@@ -200,7 +204,9 @@ paths:
               schema: {$ref: '#/components/schemas/ReportAnswer'}
         '400': *invalid
         '409':
-          description: The `id` was used for a different report in the last 60 seconds (`id_reused`). Nothing was charged.
+          description: >-
+            The `id` was used for a different report in the last 60 seconds (`id_reused`), or the nonce is not valid
+            (`stale_nonce`). Nothing was charged.
           content: *error
         '422':
           description: >-

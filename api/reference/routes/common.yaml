@@ -75,8 +75,16 @@ components:
       in: header
       description: The [idempotency key](../http.md#idempotency-keys), if the body has no `id`.
       schema: {type: string}
+    Nonce:
+      name: Quorate-Nonce
+      in: header
+      description: A [nonce](../http.md#delayed-requests), so that a delayed copy of a request with an `id` is not charged again. 0 asks for one.
+      schema: {type: integer, minimum: 0}
 
   headers:
+    Nonce:
+      description: A later nonce than that of the request.
+      schema: {type: integer, minimum: 1}
     RateLimitPolicy:
       description: The limits that apply, as in draft-ietf-httpapi-ratelimit-headers-10.
       schema:

@@ -41,6 +41,7 @@ paths:
         `Retry-After` is at most 5 seconds, and a request with `wait` waits for those reservations to be settled.
       parameters:
       - $ref: '#/components/parameters/IdempotencyKey'
+      - $ref: '#/components/parameters/Nonce'
       requestBody:
         required: true
         content:
@@ -54,6 +55,7 @@ paths:
             RateLimit-Policy: {$ref: '#/components/headers/RateLimitPolicy'}
             RateLimit: {$ref: '#/components/headers/RateLimit'}
             Quorate-Role: {$ref: '#/components/headers/Role'}
+            Quorate-Nonce: {$ref: '#/components/headers/Nonce'}
             X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
           content: &answer
             application/json:
@@ -69,7 +71,7 @@ paths:
         '409':
           description: >-
             The `id` was used for a different request (`id_reused`), or its reservation has ended or was made before a restore
-            (`reservation_ended`).
+            (`reservation_ended`), or the nonce is not valid (`stale_nonce`).
           content: *error
         '429':
           description: Denied. Nothing was charged.
@@ -78,6 +80,7 @@ paths:
             RateLimit: {$ref: '#/components/headers/RateLimit'}
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
             Quorate-Role: {$ref: '#/components/headers/Role'}
+            Quorate-Nonce: {$ref: '#/components/headers/Nonce'}
             X-RateLimit-Decision: {$ref: '#/components/headers/Decision'}
           content: *answer
         '503':

@@ -57,7 +57,7 @@ pub const INVOICES: u32 = 5;
 /// Bindings can count the usage of models, constant costs and digests of headers, and nodes read more responses correctly.
 pub const MODEL_USAGE: u32 = 5;
 
-/// Lockouts, path templates, one counter for everybody, and checks that wait. Snapshots have version 6.
+/// Lockouts, path templates, one counter for everybody, checks that wait, and nonces. Snapshots have version 6.
 pub const EVERYDAY: u32 = 6;
 
 /// The highest level that this release can apply.
@@ -571,6 +571,11 @@ impl Level {
     /// A new counter that is charged after an edit, at the same cluster time, has only the new terms. Before, it could keep the
     /// earlier ones too, and a reset then left hits for reservations that only the earlier window counts.
     pub const fn orders_charges_after_edits(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
+    /// A request with an idempotency key can have a nonce, and is then not charged after the key is forgotten.
+    pub const fn has_nonces(self) -> bool {
         self.0 >= EVERYDAY
     }
 

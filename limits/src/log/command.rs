@@ -17,6 +17,7 @@ use crate::log::bindings::BindingChange;
 pub use crate::log::charge::Charge;
 pub use crate::log::counter_id::CounterId;
 use crate::log::keys::KeyCommand;
+use crate::log::nonce::Nonce;
 use crate::log::overrides::OverrideChange;
 use crate::policy::costs::Costs;
 use crate::policy::staging::StagingCommand;
@@ -201,6 +202,43 @@ pub enum ReservationCommand {
     /// The attempt of a request with `wait`, also its last one. Its denial starts no block. Needs
     /// [`EVERYDAY`](crate::base::level::EVERYDAY).
     WaitingAttempt(Box<Attempt>),
+    /// An attempt with a key. If the key is unknown, it is decided only while the nonce is valid. Needs
+    /// [`EVERYDAY`](crate::base::level::EVERYDAY).
+    AttemptWithNonce(Box<Attempt>, AttemptKind, Nonce),
+}
+
+/// Which command an attempt would be without its nonce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AttemptKind {
+    /// [`ReservationCommand::Attempt`]
+    Immediate,
+    /// [`ReservationCommand::WaitingAttempt`]
+    Waiting,
+    /// [`ReservationCommand::Report`]
+    Report,
+}
+
+impl ReservationCommand {
+    /// The command for an attempt. A nonce counts only together with a key.
+    pub fn of_attempt(attempt: Box<Attempt>, kind: AttemptKind, nonce: Option<Nonce>) -> Self {
+        match (nonce.filter(|_| attempt.key.is_some()), kind) {
+            (Some(nonce), _) => Self::AttemptWithNonce(attempt, kind, nonce),
+            (None, AttemptKind::Immediate) => Self::Attempt(attempt),
+            (None, AttemptKind::Waiting) => Self::WaitingAttempt(attempt),
+            (None, AttemptKind::Report) => Self::Report(attempt),
+        }
+    }
+
+    /// The request of a check, a reservation or a report.
+    pub fn attempt(&self) -> Option<(&Attempt, AttemptKind)> {
+        match self {
+            Self::Attempt(attempt) => Some((attempt, AttemptKind::Immediate)),
+            Self::WaitingAttempt(attempt) => Some((attempt, AttemptKind::Waiting)),
+            Self::Report(attempt) => Some((attempt, AttemptKind::Report)),
+            Self::AttemptWithNonce(attempt, kind, _) => Some((attempt, *kind)),
+            _ => None,
+        }
+    }
 }
 
 impl From<ReservationCommand> for Command {

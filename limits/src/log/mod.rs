@@ -8,6 +8,7 @@ mod counter_id;
 pub mod decoding;
 pub mod encoded;
 pub mod keys;
+pub mod nonce;
 pub mod other_calendars;
 pub mod outcome;
 pub mod overrides;

@@ -58,7 +58,8 @@ impl crate::Command {
             Self::Reservation(
                 ReservationCommand::Attempt(it)
                 | ReservationCommand::WaitingAttempt(it)
-                | ReservationCommand::Report(it),
+                | ReservationCommand::Report(it)
+                | ReservationCommand::AttemptWithNonce(it, ..),
             ) => &mut it.charges[..],
             Self::Account(AccountCommand::Adjust(it) | AccountCommand::AdjustWithNote(it, _)) => {
                 std::slice::from_mut(&mut it.charge)

@@ -13,6 +13,7 @@ use crate::log::accounts::AccountOutcome;
 use crate::log::bindings::BindingOutcome;
 use crate::log::command::ReservationId;
 use crate::log::keys::KeyReply;
+use crate::log::nonce::Nonce;
 use crate::log::other_calendars::OtherCalendars;
 use crate::log::overrides::OverrideOutcome;
 use crate::policy::staging::StagedOutcome;
@@ -136,6 +137,8 @@ pub enum ReservationOutcome {
     TooOld {
         horizon: Date,
     },
+    /// The key is unknown and the nonce is not valid, so a copy may have been charged. Nothing changed. Has a valid nonce.
+    StaleNonce(Nonce),
 }
 
 /// A first answer, with everything that is needed to render it although the policies may have changed.

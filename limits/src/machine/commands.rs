@@ -9,7 +9,7 @@ use crate::base::time::ClusterTime;
 use crate::decide::outcome_of;
 use crate::keys;
 use crate::locks::{LockCommand, LockOutcome};
-use crate::log::command::{Command, PolicyChange, ReservationCommand, ReservationId};
+use crate::log::command::{AttemptKind, Command, PolicyChange, ReservationCommand, ReservationId};
 use crate::log::keys::KeyReply;
 use crate::log::outcome::{CountersMax, Outcome, PolicyConflict, PolicyOutcome, ReservationOutcome};
 use crate::policy::costs::Costs;
@@ -62,14 +62,24 @@ impl StateMachine {
     fn apply_to_reservations(&mut self, node: u64, command: &ReservationCommand) -> Outcome {
         let mut ledger = self.ledger();
         Outcome::Reservation(match *command {
-            ReservationCommand::Attempt(ref report) if ledger.is_report(report) => return ledger.report(node, report),
+            ReservationCommand::Attempt(ref report) if ledger.is_report(report) => {
+                return ledger.report(node, report, None);
+            }
             ReservationCommand::Attempt(ref attempt) => {
-                return ledger.attempt(node, attempt, attempt.reserve.is_some_and(|reserve| reserve.wait_ns > 0));
+                let waits = attempt.reserve.is_some_and(|reserve| reserve.wait_ns > 0);
+                return ledger.attempt(node, attempt, waits, None);
             }
             ReservationCommand::WaitingAttempt(_) if !ledger.state.level.has_lockouts() => ReservationOutcome::NotYet,
-            ReservationCommand::WaitingAttempt(ref attempt) => return ledger.attempt(node, attempt, true),
+            ReservationCommand::WaitingAttempt(ref attempt) => return ledger.attempt(node, attempt, true, None),
             ReservationCommand::Report(_) if !ledger.state.level.remembers_reports() => ReservationOutcome::NotYet,
-            ReservationCommand::Report(ref report) => return ledger.report(node, report),
+            ReservationCommand::Report(ref report) => return ledger.report(node, report, None),
+            ReservationCommand::AttemptWithNonce(..) if !ledger.state.level.has_nonces() => ReservationOutcome::NotYet,
+            ReservationCommand::AttemptWithNonce(ref report, AttemptKind::Report, nonce) => {
+                return ledger.report(node, report, Some(nonce));
+            }
+            ReservationCommand::AttemptWithNonce(ref attempt, kind, nonce) => {
+                return ledger.attempt(node, attempt, kind == AttemptKind::Waiting, Some(nonce));
+            }
             ReservationCommand::Lease(ref lease) => return ledger.lease(lease),
             ReservationCommand::Settle { reservation, hits } => {
                 ledger.settle(reservation, Some(hits), &Costs::default())

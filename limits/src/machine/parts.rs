@@ -165,11 +165,7 @@ impl StateMachine {
 fn charges_of(command: &Command) -> &[Charge] {
     match command {
         Command::Decide { charges, .. } => charges.as_slice(),
-        Command::Reservation(
-            ReservationCommand::Attempt(attempt)
-            | ReservationCommand::WaitingAttempt(attempt)
-            | ReservationCommand::Report(attempt),
-        ) => attempt.charges.as_slice(),
+        Command::Reservation(command) if let Some((attempt, _)) = command.attempt() => attempt.charges.as_slice(),
         Command::Reservation(ReservationCommand::Lease(lease)) => lease.charges.as_slice(),
         Command::Reset { .. }
         | Command::ChangePolicies(_)

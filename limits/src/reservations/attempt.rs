@@ -11,6 +11,7 @@ use crate::base::domain_memory::domain_of;
 use crate::decide::{DecisionContext, Writes, enforced, left, outcome_of};
 use crate::locks::OWNER_LOCKS_MAX;
 use crate::log::command::{Attempt, Charge, RequestKey, Reserve};
+use crate::log::nonce::Nonce;
 use crate::log::outcome::{Attempted, Decision, LimitLabel, Outcome, ReservationOutcome};
 use crate::policy::{Algorithm, Enforcement};
 use crate::tables::reservation_table::Reservation;
@@ -24,13 +25,12 @@ const OFTEN_TRIED_MAX: usize = 1024;
 const LABELS_BYTES_MAX: u64 = 4096;
 
 impl Ledger<'_> {
-    pub fn attempt(&mut self, node: u64, attempt: &Attempt, waits: bool) -> Outcome {
+    pub fn attempt(&mut self, node: u64, attempt: &Attempt, waits: bool, nonce: Option<Nonce>) -> Outcome {
         let Attempt { revision, charges, partial, key, reserve, owner } = attempt;
         let now = self.state.now;
         // Before the revision is compared: the request may have been admitted by older policies.
-        if let Some(outcome) =
-            key.and_then(|key| self.state.reservations.repeat(key, now)).or_else(|| self.refusal(attempt))
-        {
+        let repeated = key.and_then(|key| self.state.reservations.repeat(key, now));
+        if let Some(outcome) = repeated.or_else(|| self.stale(nonce)).or_else(|| self.refusal(attempt)) {
             return Outcome::Reservation(outcome);
         }
         let timeout_ns = self.timeout_ns(charges);
@@ -87,6 +87,12 @@ impl Ledger<'_> {
             self.keep_answer(key, &charges, &attempted, uses_quota);
         }
         Outcome::Reservation(ReservationOutcome::Attempted(attempted))
+    }
+
+    /// The refusal of a request with an unknown key, if that key may have been forgotten.
+    pub(super) fn stale(&self, nonce: Option<Nonce>) -> Option<ReservationOutcome> {
+        let now = self.state.now;
+        nonce.filter(|nonce| !nonce.is_valid(now)).map(|_| ReservationOutcome::StaleNonce(Nonce::at(now)))
     }
 
     /// The outcome if the request needs a record for which there is no memory, or its owner has too many.

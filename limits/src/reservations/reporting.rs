@@ -4,6 +4,7 @@
 use super::Ledger;
 use crate::decide::outcome_of;
 use crate::log::command::{Attempt, Charge, RequestKey};
+use crate::log::nonce::Nonce;
 use crate::log::outcome::{Attempted, Decision, Outcome, ReservationOutcome};
 use crate::tables::algorithm::CounterLayout;
 use crate::tables::report_ids::{Remembered, Timing};
@@ -20,15 +21,15 @@ impl Ledger<'_> {
                 && self.state.report_ids.find(key, false, self.state.now) == Some(Remembered::SameReport))
     }
 
-    pub fn report(&mut self, node: u64, report: &Attempt) -> Outcome {
+    pub fn report(&mut self, node: u64, report: &Attempt, nonce: Option<Nonce>) -> Outcome {
         let Attempt { revision, charges, key: Some(key), .. } = report else {
-            return self.attempt(node, report, false);
+            return self.attempt(node, report, false, nonce);
         };
         if let Some(outcome) = self.repeat_report(*key, *revision, charges) {
             return outcome;
         }
         let timing = self.timing(charges);
-        if let Some(refusal) = self.state.report_ids.refusal(*key, timing) {
+        if let Some(refusal) = self.stale(nonce).or_else(|| self.state.report_ids.refusal(*key, timing)) {
             return Outcome::Reservation(refusal);
         }
         // What an account may take needs no idempotency record.

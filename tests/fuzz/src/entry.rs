@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, INVOICES};
 use quorate_limits::{
-    AccountChange, AccountCommand, AccountOptions, Adjust, Algorithm, Attempt, Batch, Calendar, ClusterTime, Command,
-    Date, Descriptor, KeyMatch, Limit, Matched, Overflow, Override, Owner, Part, Period, Policy, PolicyChange, Request,
-    ReservationCommand, ReservationId, Reserve, Settings, SpentAt, StateMachine, ValueMatch,
+    AccountChange, AccountCommand, AccountOptions, Adjust, Algorithm, Attempt, AttemptKind, Batch, Calendar,
+    ClusterTime, Command, Date, Descriptor, KeyMatch, Limit, Matched, Nonce, Overflow, Override, Owner, Part, Period,
+    Policy, PolicyChange, Request, ReservationCommand, ReservationId, Reserve, Settings, SpentAt, StateMachine,
+    ValueMatch,
 };
 
 use crate::sample::{RUN, SESSION, policy};
@@ -99,6 +100,9 @@ impl Entry {
         let mut entry = Self::with_policy(policy);
         entry.check("free", 3);
         entry.send(ReservationCommand::WaitingAttempt(Box::new(entry.attempt("free", 1, false))).into());
+        let key = Some(entry.state.rules().request_key("client", "default", "1", b""));
+        let attempt = Box::new(Attempt { key, ..entry.attempt("free", 1, false) });
+        entry.send(ReservationCommand::AttemptWithNonce(attempt, AttemptKind::Waiting, Nonce(1)).into());
         entry.check("free", 1);
         entry
     }

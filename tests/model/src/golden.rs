@@ -101,10 +101,10 @@ fn log_of_each_feature_level_leads_to_the_recorded_states() {
 }
 
 #[test]
-fn log_of_level_6_has_blocks_waiting_attempts_templates_and_keyless_policies() {
+fn log_of_level_6_has_blocks_waiting_attempts_nonces_templates_and_keyless_policies() {
     let log = fs::read(path(EVERYDAY)).unwrap();
     let mut machine = StateMachine::default();
-    let mut missing = vec!["WaitingAttempt", "Template", "count_by: []"];
+    let mut missing = vec!["WaitingAttempt", "AttemptWithNonce", "Template", "count_by: []"];
     let mut has_block = false;
     for (batch, _) in records(&log) {
         let text = format!("{batch:?}");

@@ -252,7 +252,7 @@ pub async fn report(run: &Run, customer: &'static str, amounts: Amounts) -> Opti
 /// Sends a report until it is answered. Also returns whether an earlier copy may take effect.
 pub async fn send_report(run: &Run, id: RequestId<'_>, request: &Request) -> (Option<ReportVerdict>, bool) {
     let call = |running: RunningNode, deadline| async move {
-        running.node.limiter().report(request, Some(key_of(&running, id)?), deadline).await
+        running.node.limiter().report(request, Some(key_of(&running, id)?), None, deadline).await
     };
     let describe_answer = |answer: &Result<ReportVerdict, ReservationOutcome>| match answer {
         Ok(report) => format!("{}, repeated: {}", describe(&report.verdict), report.is_repeated),

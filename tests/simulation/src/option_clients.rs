@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::{Date, LockCommand, OverrideChange, Owner, PolicyChange, Request, ReservationCommand};
+use quorate_limits::{Date, LockCommand, Nonce, OverrideChange, Owner, PolicyChange, Request, ReservationCommand};
 use quorate_model::Generator;
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, PolicySelector, Reservation, Unavailable};
@@ -89,13 +89,20 @@ async fn call<T: Send>(
     send(run, running, &format!("{what} with options"), 2 * LARGE_DEADLINE, call, |_| "answered".to_owned()).await?.ok()
 }
 
+/// Half of the requests have a nonce. It is that of any node, which may be far behind, or else the request for one.
+fn any_nonce(run: &Run, generator: &mut Generator) -> Option<Nonce> {
+    let known = any_running(run)?.node.limiter().nonce();
+    generator.one_of(&[None, None, None, known, known, Some(Nonce::MISSING)])
+}
+
 /// Sends a report twice, each time through any node. Its id is often that of another one.
 async fn report(run: &Run, generator: &mut Generator) {
     let (request, id) = (generator.report(), generator.below(8).to_string());
+    let nonce = any_nonce(run, generator);
     for _ in 0..2 {
         let Some(running) = any_running(run) else { return };
         let key = running.node.rules().request_key("meter", DOMAIN, &id, format!("{request:?}").as_bytes());
-        call(run, &running, "report", running.node.limiter().report(&request, Some(key), LARGE_DEADLINE)).await;
+        call(run, &running, "report", running.node.limiter().report(&request, Some(key), nonce, LARGE_DEADLINE)).await;
     }
 }
 
@@ -108,11 +115,12 @@ async fn attempt(run: &Run, generator: &mut Generator) {
     let hits = if reservation.is_some() { generator.hits().cast_signed() } else { generator.signed_hits() };
     let (request, is_partial, has_key): (Request, _, _) =
         (generator.request(hits), generator.happens(25), generator.happens(50));
+    let nonce = any_nonce(run, generator);
     let mut reserved = None;
     for _ in 0..=u8::from(has_key) {
         let Some(running) = any_running(run) else { return };
         let key = has_key.then(|| running.node.rules().request_key("client", DOMAIN, &id, b""));
-        let options = AttemptOptions { is_partial, key, reservation: reservation.clone(), is_patient: false };
+        let options = AttemptOptions { is_partial, key, nonce, reservation: reservation.clone(), is_patient: false };
         let answer =
             call(run, &running, "attempt", running.node.limiter().attempt(&request, options, LARGE_DEADLINE)).await;
         if let Some(Ok(AttemptVerdict { reservation: Some((id, _)), .. })) = answer {

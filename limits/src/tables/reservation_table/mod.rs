@@ -20,7 +20,6 @@ pub(crate) use self::charges::ChargeIndex;
 use self::idempotency::IdempotencyRecord;
 pub(crate) use self::owners::OwnerKey;
 use self::owners::Owners;
-use self::record::KEPT_NS;
 pub use self::record::LiveReservation;
 pub(crate) use self::record::{Ending, Reservation, ReservedCharge, ReservedSpending, Summary};
 pub use self::sizes::RESERVATIONS_BYTES_MAX;
@@ -30,6 +29,7 @@ use crate::base::indexes::set_member;
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, RequestKey, ReservationId};
+use crate::log::nonce::KEPT_NS;
 use crate::log::outcome::{Attempted, LimitLabel, ReservationOutcome};
 
 /// Of how many reservations, from the next one that ends, those in force are listed. Many may be settled.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::time::ClusterTime;
 use crate::log::command::{CounterId, ReservationId};
+use crate::log::nonce::KEPT_NS;
 use crate::log::outcome::{Settled, SettledCosts};
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Limit, OnExpiry, PolicyId};
@@ -14,8 +15,6 @@ use crate::tables::override_table::OverrideTable;
 use crate::tables::policy_table::PolicyTable;
 use crate::tables::views;
 
-/// How long an idempotency record is kept, and how long after its end a reservation can be settled.
-pub(super) const KEPT_NS: u64 = 60_000_000_000;
 /// How long after its end a lease can be returned.
 const LEASE_KEPT_NS: u64 = 5_000_000_000;
 

@@ -48,7 +48,7 @@ use openraft::impls::ProgressResponder;
 use openraft::{Config, Raft, ReadPolicy, SnapshotPolicy};
 use openraft_rt::{AsyncRuntime as _, Instant as _, Select2};
 pub use pauses::Paused;
-use quorate_limits::{Batch, Command, EncodedBatch, Outcome, PartOutcome, ReservationCommand};
+use quorate_limits::{Batch, Command, EncodedBatch, Outcome, PartOutcome};
 pub(crate) use state::{APPLY_SECONDS, SNAPSHOT_SECONDS};
 pub use state::{Changes, State, StateObserver};
 pub use stored::{StoredEntry, decode_entry, decode_snapshot, replay, store_snapshot};
@@ -478,8 +478,8 @@ impl<P: Platform> Consensus<P> {
 fn is_long_read(commands: &[Command]) -> bool {
     let items = |command: &Command| match command {
         Command::Decide { charges, .. } => charges.iter().map(|charge| charge.counters.len()).sum(),
-        Command::Reservation(ReservationCommand::Attempt(it) | ReservationCommand::WaitingAttempt(it)) => {
-            it.charges.iter().map(|charge| charge.counters.len()).sum()
+        Command::Reservation(command) if let Some((attempt, _)) = command.attempt() => {
+            attempt.charges.iter().map(|charge| charge.counters.len()).sum()
         }
         // The longest list.
         _ => 1000,

@@ -1,14 +1,15 @@
 //! What the leader answers from its state, without a log entry.
 
 use quorate_limits::{
-    Attempt, Attempted, ClusterTime, Command, Enforcement, Outcome, ReservationCommand, ReservationOutcome,
-    StateMachine,
+    Attempt, AttemptKind, Attempted, ClusterTime, Command, Enforcement, Outcome, ReservationOutcome, StateMachine,
 };
 
 /// Like [`StateMachine::evaluate`], but it also denies the attempts of blocked clients.
 pub(super) fn evaluate(state: &StateMachine, now: ClusterTime, command: &Command) -> Outcome {
     match command {
-        Command::Reservation(ReservationCommand::Attempt(attempt) | ReservationCommand::WaitingAttempt(attempt)) => {
+        Command::Reservation(command)
+            if let Some((attempt, AttemptKind::Immediate | AttemptKind::Waiting)) = command.attempt() =>
+        {
             let denial = blocked(state, now, attempt).map(ReservationOutcome::Attempted);
             denial.map_or(Outcome::Rematch, Outcome::Reservation)
         }

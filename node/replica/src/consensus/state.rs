@@ -63,6 +63,8 @@ pub struct State {
     /// Former members. Separate from the machine, because every frame is checked while a batch may be applied.
     removed: ArcSwap<BTreeSet<u64>>,
     feature_level: AtomicU32,
+    /// The cluster time of the last entry.
+    applied_time: AtomicU64,
     /// The number of members that are leaving.
     leaving: AtomicUsize,
     /// The rules, the feature level or the leaving members changed, or a snapshot was installed.
@@ -88,6 +90,7 @@ impl State {
         let runs = ArcSwap::new(Arc::clone(machine.runs()));
         let removed = ArcSwap::from_pointee(machine.members().removed().collect());
         let feature_level = AtomicU32::new(machine.feature_level());
+        let applied_time = AtomicU64::new(machine.now().0);
         let policies_changed = AtomicU64::new(machine.now().0);
         let older_leases_end = AtomicU64::new(machine.now().0 + LEASE_NS_MAX);
         Self {
@@ -97,6 +100,7 @@ impl State {
             runs,
             removed,
             feature_level,
+            applied_time,
             leaving: AtomicUsize::new(0),
             changed: Notify::new(),
             observer: OnceLock::new(),
@@ -179,6 +183,11 @@ impl State {
         let _ = self.observer.set(observer);
     }
 
+    /// The cluster time of the last entry that this node has applied. Does not wait while a batch is applied.
+    pub fn applied_time(&self) -> ClusterTime {
+        ClusterTime(self.applied_time.load(Ordering::Relaxed))
+    }
+
     /// The cluster time of the last policy change that this node has applied.
     pub fn policies_changed(&self) -> ClusterTime {
         ClusterTime(self.policies_changed.load(Ordering::Relaxed))
@@ -242,6 +251,7 @@ impl State {
         let rules = machine.rules();
         let level = machine.feature_level();
         let now = machine.now().0;
+        self.applied_time.store(now, Ordering::Relaxed);
         let leaving = machine.members().leaving().len();
         drop(machine);
         let has_changes = !changes.is_empty();

@@ -105,7 +105,10 @@ impl Reserved {
             descriptor.costs = self.without_constants(&descriptor.costs);
         }
         let key = Some(self.key(node, "reserve", expired));
-        let options = AttemptOptions { key, reservation: Some(reservation(self.ttl)), ..AttemptOptions::default() };
+        // The settlement has just been answered, so this node's nonce is recent.
+        let nonce = node.limiter().nonce();
+        let options =
+            AttemptOptions { key, nonce, reservation: Some(reservation(self.ttl)), ..AttemptOptions::default() };
         let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
         Ok(attempted.ok().and_then(|attempted| Some(attempted.reservation?.0)))
     }
@@ -126,7 +129,8 @@ impl Reserved {
             (descriptor.costs, descriptor.is_report) = (costs.clone(), true);
         }
         let key = Some(self.key(node, "report", expired));
-        let reported = until_answered(|| node.limiter().report(&request, key, DECISION_DEADLINE)).await?;
+        // A nonce could expire in an outage, and the costs would be lost. An account remembers the key for a day.
+        let reported = until_answered(|| node.limiter().report(&request, key, None, DECISION_DEADLINE)).await?;
         let report = reported.map_err(|_| "reservations have used up their memory in this cluster")?;
         if !report.is_repeated {
             callers.check_report(&request, &report.verdict);

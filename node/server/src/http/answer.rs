@@ -101,7 +101,7 @@ pub(super) fn bad_request(error: impl Display) -> BadRequest {
 pub(super) fn bad_body(errors: Vec<FieldError>) -> BadRequest {
     let texts: Vec<_> = errors.iter().map(ToString::to_string).collect();
     let faults = errors.into_iter().map(|FieldError { path, message }| Fault { path, message });
-    BadRequest(ErrorBody { error: texts.join("; "), code: ErrorCode::Invalid, faults: faults.collect() })
+    BadRequest(ErrorBody { faults: faults.collect(), ..ErrorBody::new(ErrorCode::Invalid, texts.join("; ")) })
 }
 
 pub(crate) fn too_long(bytes_max: usize) -> Response<Body> {

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckAnswer, CheckBody, CheckRequest, ErrorBody, PlainChecks};
-use quorate_limits::{OnUnavailable, Request};
+use quorate_limits::{Nonce, OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
@@ -38,7 +38,7 @@ pub(super) async fn check_any(
     headers: CheckHeaders,
     body: &[u8],
 ) -> HandlerResult {
-    let CheckHeaders { key, timeout, is_probe } = headers;
+    let CheckHeaders { key, nonce, timeout, is_probe } = headers;
     let timeout = timeout.ok_or_else(|| bad_request(CheckHeaders::INVALID_TIMEOUT))?;
     let deadline = timeout.deadline;
     if is_probe {
@@ -56,7 +56,8 @@ pub(super) async fn check_any(
         _ => {}
     }
     // Boxed, so that the future of a plain check stays small.
-    Box::pin(check_parsed(http_state, sender, Connection::of(stream), key, body, timeout)).await
+    let parsed = Box::pin(check_parsed(http_state, sender, Connection::of(stream), key, nonce.nonce()?, body, timeout));
+    Ok(nonce.renew(http_state, parsed.await?))
 }
 
 /// Answers as if no policy matched, and counts no decision.
@@ -75,6 +76,7 @@ async fn check_parsed(
     sender: &Sender,
     connection: Connection,
     key: IdempotencyKey,
+    nonce: Option<Nonce>,
     body: &[u8],
     timeout: Timeout,
 ) -> HandlerResult {
@@ -83,12 +85,12 @@ async fn check_parsed(
         CheckRequest::One(check) if check.wait.is_some() && body.len() > BODY_BYTES_MAX => {
             Ok(answer::too_long(BODY_BYTES_MAX))
         }
-        CheckRequest::One(check) => check_one(http_state, sender, &connection, key.add_to(check), timeout).await,
+        CheckRequest::One(check) => check_one(http_state, sender, &connection, key.add_to(check), nonce, timeout).await,
         CheckRequest::Batch { checks } => check_batch(http_state, sender, checks, timeout.deadline).await,
         CheckRequest::Combined(_) if key.is_present() => {
             Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
         }
-        CheckRequest::Combined(bodies) => Ok(combined::check(http_state, sender, bodies, timeout).await),
+        CheckRequest::Combined(bodies) => Ok(combined::check(http_state, sender, bodies, nonce, timeout).await),
     }
 }
 
@@ -97,13 +99,14 @@ async fn check_one(
     sender: &Sender,
     connection: &Connection,
     check: CheckBody,
+    nonce: Option<Nonce>,
     timeout: Timeout,
 ) -> HandlerResult {
     if let Err(denied) = sender.check_domain(&check.domain) {
         return Ok(refuse(&denied, Callers::Clients));
     }
     if check.partial || check.id.is_some() || check.wait.is_some_and(|wait| wait.as_nanos() > 0) {
-        return holds::attempt(http_state, sender, connection, check, None, timeout).await;
+        return holds::attempt(http_state, sender, connection, check, None, nonce, timeout).await;
     }
     Ok(decide_one(http_state, &bounded(check).map_err(bad_request)?, timeout.deadline).await)
 }

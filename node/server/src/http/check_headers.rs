@@ -10,6 +10,7 @@ use quorate_api::http::CheckBody;
 
 use super::DECISION_DEADLINE;
 use super::idempotency_key::IdempotencyKey;
+use super::nonce::NonceHeader;
 
 const TIMEOUT: HeaderName = HeaderName::from_static("quorate-timeout");
 const PROBE: HeaderName = HeaderName::from_static("quorate-probe");
@@ -34,6 +35,7 @@ impl Timeout {
 
 pub struct CheckHeaders {
     pub key: IdempotencyKey,
+    pub nonce: NonceHeader,
     /// `None` if the header is invalid.
     pub timeout: Option<Timeout>,
     pub is_probe: bool,
@@ -45,6 +47,7 @@ impl CheckHeaders {
     pub fn of(headers: &HeaderMap) -> Self {
         Self {
             key: IdempotencyKey::of(headers),
+            nonce: NonceHeader::of(headers),
             timeout: headers.get(TIMEOUT).map_or(Some(Timeout::DEFAULT), announced),
             is_probe: headers.get(PROBE).is_some_and(|value| value == "true"),
         }

@@ -10,7 +10,7 @@ use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse as _;
 use http_body_util::BodyExt as _;
 use quorate_api::http::{CheckRequest, PlainChecks};
-use quorate_limits::Rules;
+use quorate_limits::{Nonce, Rules};
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{CombinedCheck, TimeSlice};
 use quorate_node_replica::span::{Span, in_span};
@@ -33,6 +33,7 @@ pub(super) async fn check(
     http_state: &HttpState,
     sender: &Sender,
     bodies: Vec<Box<str>>,
+    nonce: Option<Nonce>,
     timeout: Timeout,
 ) -> Response<Body> {
     let since = Instant::now();
@@ -41,7 +42,7 @@ pub(super) async fn check(
     let mut checks = Vec::with_capacity(bodies.len());
     let mut refusals = Vec::with_capacity(bodies.len());
     for body in bodies {
-        refusals.push(parse(&rules, sender, &body, timeout).map(|check| checks.push(check)).err());
+        refusals.push(parse(&rules, sender, &body, nonce, timeout).map(|check| checks.push(check)).err());
         if slice.is_due_after(body.len() / CHECK_BYTES_USUAL) {
             slice.yield_if_over().await;
         }
@@ -72,7 +73,13 @@ pub(super) async fn check(
 }
 
 /// Parses one of the bodies. The error is the response that refuses it.
-fn parse(rules: &Rules, sender: &Sender, body: &str, timeout: Timeout) -> Result<CombinedCheck, Box<Response<Body>>> {
+fn parse(
+    rules: &Rules,
+    sender: &Sender,
+    body: &str,
+    nonce: Option<Nonce>,
+    timeout: Timeout,
+) -> Result<CombinedCheck, Box<Response<Body>>> {
     if let Some(PlainChecks::One(request)) = PlainChecks::read(body.as_bytes())
         && is_valid(sender, &request)
     {
@@ -90,7 +97,7 @@ fn parse(rules: &Rules, sender: &Sender, body: &str, timeout: Timeout) -> Result
     let key = request_key(rules, sender, &check, None).map_err(invalid)?;
     let is_partial = check.partial;
     let is_patient = timeout.is_patient(&check);
-    Ok(CombinedCheck { request: bounded(check).map_err(invalid)?, is_partial, key, is_patient })
+    Ok(CombinedCheck { request: bounded(check).map_err(invalid)?, is_partial, key, nonce, is_patient })
 }
 
 /// Appends `{"status":…,"headers":{…},"body":…}`.

@@ -16,7 +16,7 @@ use quorate_api::http::{
 use quorate_api::locks::{ReleasedAnswer, RenewedAnswer};
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{
-    Override, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX,
+    Nonce, Override, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX,
 };
 use quorate_node_replica::admission::{
     AttemptOptions, AttemptResult, AttemptVerdict, Reservation, Unavailable, UnavailableReason,
@@ -28,6 +28,7 @@ use super::check_json::{self, Granted, bounded, status_of};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
+use super::nonce::{NonceHeader, refuse_stale};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, HttpState, SharedHttpState, answer, older_members};
 use crate::access::Sender;
 use crate::half_close::Connection;
@@ -68,6 +69,7 @@ async fn reserve(
     sender: Sender,
     connection: Connection,
     key: IdempotencyKey,
+    nonce: NonceHeader,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> HandlerResult {
     let (check, options) = parse_body::<HoldBody>(&body).map_err(bad_request)?.into_check();
@@ -77,9 +79,10 @@ async fn reserve(
     if check.hits < 0 || (check.hits == 0 && check.costs.is_empty()) {
         return Err(bad_request(format!("hits: {} cannot be reserved; give 1 or more", check.hits)));
     }
-    Ok(http_state.with_role(
-        attempt(&http_state, &sender, &connection, key.add_to(check), Some(options), Timeout::DEFAULT).await,
-    ))
+    let check = key.add_to(check);
+    let response =
+        attempt(&http_state, &sender, &connection, check, Some(options), nonce.nonce()?, Timeout::DEFAULT).await;
+    Ok(nonce.renew(&http_state, http_state.with_role(response)))
 }
 
 /// The reservation for a request, within its bounds.
@@ -127,6 +130,7 @@ pub(super) async fn attempt(
     connection: &Connection,
     mut check: CheckBody,
     hold: Option<HoldOptions>,
+    nonce: Option<Nonce>,
     timeout: Timeout,
 ) -> HandlerResult {
     let since = Instant::now();
@@ -139,7 +143,7 @@ pub(super) async fn attempt(
     let is_reservation = hold.is_some();
     let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;
     let wait = reservation.as_ref().map_or(check_wait, |reservation| reservation.wait);
-    let options = AttemptOptions { is_partial, key, reservation, is_patient };
+    let options = AttemptOptions { is_partial, key, nonce, reservation, is_patient };
     let limiter = http_state.node.limiter();
     let outcome = async {
         if check_wait.is_zero() {
@@ -330,6 +334,7 @@ pub(super) fn respond(outcome: &ReservationOutcome) -> Response<Body> {
             );
             answer::error(StatusCode::UNPROCESSABLE_ENTITY, ErrorCode::ReportTooOld, text)
         }
+        ReservationOutcome::StaleNonce(current) => refuse_stale(current),
         ReservationOutcome::NotYet => {
             let text = "not all members support reservations and ids yet; upgrade all of them";
             answer::error(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::OlderMembers, text)

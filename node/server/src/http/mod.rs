@@ -50,6 +50,7 @@ mod idempotency_key;
 mod json_writer;
 mod locks;
 mod masked_ids;
+mod nonce;
 mod not_found;
 mod older_members;
 mod overrides;

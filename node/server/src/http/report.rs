@@ -15,6 +15,7 @@ use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::json_writer::JsonWriter;
 use super::locks::{ID_BYTES_MAX, text};
+use super::nonce::NonceHeader;
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, HttpState, SharedHttpState, answer, holds};
 use crate::access::Sender;
 use crate::caller::missing_keys;
@@ -24,13 +25,21 @@ pub(super) async fn report(
     State(http_state): SharedHttpState,
     sender: Sender,
     key: IdempotencyKey,
+    nonce: NonceHeader,
     BoundedBody(body): BoundedBody<BODY_BYTES_MAX>,
 ) -> Response<Body> {
-    http_state.with_role(charge(&http_state, &sender, key, &body).await)
+    nonce.renew(&http_state, http_state.with_role(charge(&http_state, &sender, key, nonce, &body).await))
 }
 
-async fn charge(http_state: &HttpState, sender: &Sender, key: IdempotencyKey, body: &[u8]) -> HandlerResult {
+async fn charge(
+    http_state: &HttpState,
+    sender: &Sender,
+    key: IdempotencyKey,
+    nonce: NonceHeader,
+    body: &[u8],
+) -> HandlerResult {
     let since = Instant::now();
+    let nonce = nonce.nonce()?;
     let body = parse_body::<ReportBody>(body).map_err(bad_request)?;
     let time = body.time.as_deref().map(parse_time).transpose().map_err(bad_request)?;
     let check = key.add_to(CheckBody::from(body));
@@ -44,9 +53,10 @@ async fn charge(http_state: &HttpState, sender: &Sender, key: IdempotencyKey, bo
     let keys = id.map(|id| request_keys(http_state, sender, &id, &check, time)).unwrap_or_default();
     let mut request = bounded(check).map_err(bad_request)?;
     request.descriptors.iter_mut().for_each(|descriptor| (descriptor.is_report, descriptor.time) = (true, time));
-    let mut reported = http_state.node.limiter().report(&request, keys.first().copied(), DECISION_DEADLINE).await;
+    let mut reported =
+        http_state.node.limiter().report(&request, keys.first().copied(), nonce, DECISION_DEADLINE).await;
     if let (Ok(Err(ReservationOutcome::OtherRequest)), Some(other)) = (&reported, keys.get(1)) {
-        reported = http_state.node.limiter().report(&request, Some(*other), DECISION_DEADLINE).await;
+        reported = http_state.node.limiter().report(&request, Some(*other), nonce, DECISION_DEADLINE).await;
     }
     Ok(match reported {
         Ok(Ok(report)) => {

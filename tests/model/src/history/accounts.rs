@@ -88,7 +88,11 @@ impl History {
         self.memory.reports.push((id, request));
         // A node that has not applied the raise of the feature level sends the older command.
         let is_behind = self.generator.happens(25);
-        Some(if is_behind { ReservationCommand::Attempt(report) } else { ReservationCommand::Report(report) })
+        Some(if is_behind {
+            ReservationCommand::Attempt(report)
+        } else {
+            self.with_nonce(ReservationCommand::Report(report))
+        })
     }
 
     pub(super) fn report_with_id(&mut self, id: u64, request: &Request) -> Box<Attempt> {

@@ -35,10 +35,11 @@ impl History {
     pub(super) fn any_attempt(&mut self, id: ReservationId) -> ReservationCommand {
         let attempt = Box::new(self.attempt(id));
         let is_report = self.memory.attempts.last().is_some_and(|(request, _)| request.descriptors[0].is_report);
-        if !is_report && self.generator.happens_with_lockouts(25) {
+        let command = if !is_report && self.generator.happens_with_lockouts(25) {
             ReservationCommand::WaitingAttempt(attempt)
         } else {
             ReservationCommand::Attempt(attempt)
-        }
+        };
+        self.with_nonce(command)
     }
 }

@@ -3,6 +3,7 @@
 mod accounts;
 mod given;
 mod lockouts;
+mod nonces;
 mod one_customer;
 mod plans;
 mod stories;
@@ -13,9 +14,9 @@ use std::sync::Arc;
 use quorate_limits::feature_level::{CLIENT_QUOTAS, ELASTIC_SHARES, INVOICES, ISOLATION, KEYSPACES, RESTORES};
 use quorate_limits::{
     Attempt, Batch, ClusterTime, Command, Date, Descriptor, Enforcement, GivenBack, Lease, LockCommand, LockName,
-    LockOutcome, Matched, Outcome, OverrideChange, Owner, Part, PartOutcome, Policy, PolicyChange, Request, RequestKey,
-    ReservationCommand, ReservationId, ReservationOutcome, Reserve, Restore, Rules, Run, SessionId, Settings,
-    StateMachine,
+    LockOutcome, Matched, Nonce, Outcome, OverrideChange, Owner, Part, PartOutcome, Policy, PolicyChange, Request,
+    RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Reserve, Restore, Rules, Run, SessionId,
+    Settings, StateMachine,
 };
 
 pub use self::given::{Applied, Verdict};
@@ -33,6 +34,8 @@ const FIRST_DATE: &str = "2027-01-31T23:58:00Z";
 #[derive(Default)]
 struct Memory {
     attempts: Vec<(Request, Attempt)>,
+    /// By the id of their key.
+    nonces: BTreeMap<u128, Nonce>,
     reservations: Vec<ReservationId>,
     /// Each with its hits.
     leases: Vec<(ReservationId, u64)>,

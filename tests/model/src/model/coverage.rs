@@ -26,6 +26,9 @@ pub enum Event {
     PlanForgotten,
     /// A period that is or was overdrawn has credit for some of what it has drawn.
     CreditCoversPart,
+    /// A request is refused for its nonce, after one of its copies was charged or before.
+    LateCopy,
+    StaleFirstCopy,
 }
 
 impl Event {
@@ -36,7 +39,7 @@ impl Event {
         Self::PlanForgotten,
         Self::CreditCoversPart,
     ];
-    pub const OF_LOCKOUTS: [Self; 13] = [
+    pub const OF_LOCKOUTS: [Self; 15] = [
         Self::Block,
         Self::ShadowBlock,
         Self::BlockWithoutHits,
@@ -50,6 +53,8 @@ impl Event {
         Self::TemplateMatch,
         Self::TemplateWithFallback,
         Self::TemplateDisplacesFallback,
+        Self::LateCopy,
+        Self::StaleFirstCopy,
     ];
 }
 

@@ -10,6 +10,7 @@ mod decisions;
 mod keys;
 mod locks;
 mod matching;
+mod nonces;
 mod overrides;
 mod past;
 mod paths;
@@ -23,7 +24,9 @@ mod terms;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use quorate_limits::{Algorithm, Command, CounterId, LockEvent, Outcome, Policy, PolicyId, PolicyName, ReservationId};
+use quorate_limits::{
+    Algorithm, Command, CounterId, LockEvent, Nonce, Outcome, Policy, PolicyId, PolicyName, ReservationId,
+};
 
 pub use self::accounts::Accounts;
 use self::books::{Book, Life};
@@ -118,6 +121,8 @@ pub struct Model {
     expired: Vec<ReservationId>,
     answers: BTreeMap<u128, FirstAnswer>,
     reports: Vec<Report>,
+    /// The id and the nonce of each request that was charged with one. They are never forgotten.
+    charged_with_nonce: BTreeSet<(u128, Nonce)>,
     waiters: Vec<Waiter>,
     /// Until when the node of all waiters is known to be alive. Only then do they block others for certain.
     heard_until: u64,

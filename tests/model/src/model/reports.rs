@@ -73,7 +73,7 @@ impl Model {
     }
 
     /// Whether a report must be recognized.
-    fn is_known(&self, key: RequestKey) -> bool {
+    pub(super) fn is_known(&self, key: RequestKey) -> bool {
         self.reports.iter().any(|report| report.key == key && report.must_be_known(self.now))
     }
 

@@ -81,12 +81,7 @@ pub struct FirstAnswer {
 
 /// The request of a check, a reservation or a report, with or without `wait`.
 pub fn attempt_of(command: &ReservationCommand) -> Option<&Attempt> {
-    match command {
-        ReservationCommand::Attempt(attempt)
-        | ReservationCommand::WaitingAttempt(attempt)
-        | ReservationCommand::Report(attempt) => Some(attempt),
-        _ => None,
-    }
+    command.attempt().map(|(attempt, _)| attempt)
 }
 
 impl Model {
@@ -110,6 +105,9 @@ impl Model {
                 return self.attempt(attempt, outcome);
             }
             ReservationCommand::Report(attempt) => return self.report(attempt, outcome),
+            ReservationCommand::AttemptWithNonce(attempt, kind, nonce) => {
+                return self.attempt_with_nonce(attempt, *kind, *nonce, outcome);
+            }
             ReservationCommand::Lease(lease) => {
                 let ReservationOutcome::Leased(leased) = outcome else { return unexpected(command, outcome) };
                 return self.lease(lease, leased);

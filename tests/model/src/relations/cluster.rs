@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_limits::{
-    AccountCommand, AccountOutcome, AccountPeriod, AccountPosition, Acquire, Attempt, Attempted, Batch, Charge,
-    ClusterTime, Command, Consistency, Costs, Date, Descriptor, Event, Lease, LockCommand, LockName, LockOutcome,
-    LockQuery, Matched, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part, PartOutcome,
-    PeriodSpan, Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand,
+    AccountCommand, AccountOutcome, AccountPeriod, AccountPosition, Acquire, Attempt, AttemptKind, Attempted, Batch,
+    Charge, ClusterTime, Command, Consistency, Costs, Date, Descriptor, Event, Lease, LockCommand, LockName,
+    LockOutcome, LockQuery, Matched, Nonce, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part,
+    PartOutcome, PeriodSpan, Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand,
     ReservationId, ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
 };
 
@@ -39,6 +39,8 @@ pub struct Cluster {
     pub machine: StateMachine,
     /// Whether answers are as if there were no accounts.
     pub hides_accounts: bool,
+    /// That of the next reservations with an id.
+    pub nonce: Option<Nonce>,
     now: u64,
     offset_ns: i64,
     is_date_wrong: bool,
@@ -74,6 +76,7 @@ impl Cluster {
         let mut cluster = Self {
             machine: StateMachine::default(),
             hides_accounts: false,
+            nonce: None,
             now: 0,
             offset_ns: Date::parse(FIRST_DATE).unwrap().offset_from(ClusterTime(0)),
             is_date_wrong: false,
@@ -364,8 +367,8 @@ impl Cluster {
                 let id = self.machine.rules().id_in(DOMAIN, name | 1 << 63);
                 let key = has_id.then_some(RequestKey { id, fingerprint: 0 });
                 let reserve = Some(Reserve { reservation, ttl_ns, slots: 1, wait_ns: 0 });
-                ReservationCommand::Attempt(Box::new(Attempt { revision, charges, partial, key, reserve, owner }))
-                    .into()
+                let attempt = Box::new(Attempt { revision, charges, partial, key, reserve, owner });
+                ReservationCommand::of_attempt(attempt, AttemptKind::Immediate, self.nonce).into()
             }
             (Step::Lease { .. }, _) if is_leased => {
                 ReservationCommand::Lease(Box::new(Lease { reservation, revision, charges })).into()

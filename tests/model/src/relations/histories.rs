@@ -27,7 +27,9 @@ impl Relation {
             Self::Form => form::restrict,
             Self::Accounts => accounts::restrict,
             Self::KeptUse => |policy: &mut Policy| policy.options.keep_use_ns = Some(Limit::WINDOW_NS_MAX),
-            Self::Addresses | Self::HarmlessEdits | Self::Restart | Self::Recovery | Self::Date => |_: &mut Policy| {},
+            Self::Addresses | Self::HarmlessEdits | Self::Restart | Self::Recovery | Self::Date | Self::LateCopies => {
+                |_: &mut Policy| {}
+            }
         };
         let mut author = Author::new(seed, level, restrict);
         // In the others it matters which keys an account remembers, or that reads show all use.
@@ -52,6 +54,7 @@ impl Relation {
                 mix(&mut author, Who::Anybody, 0, |_| Step::ApplyAgain);
                 accounts::restrict_steps(&mut author.lines);
             }
+            Self::LateCopies => mix(&mut author, Who::Anybody, 20, |author| Step::LateCopy(author.lines.len())),
             Self::Recovery => recovery(&mut author),
             Self::Memory => memory(&mut author),
         }

@@ -11,6 +11,7 @@ mod cluster;
 mod comparison;
 mod form;
 mod histories;
+mod late_copies;
 mod memory;
 mod orders;
 mod recovery;
@@ -43,6 +44,8 @@ enum Relation {
     Accounts,
     /// A counter goes soon after it has stopped counting.
     Memory,
+    /// A valid nonce changes no answer, and neither does a copy of an admitted request with it, however late.
+    LateCopies,
 }
 
 /// What a user would not expect.
@@ -62,6 +65,7 @@ impl Relation {
             Self::Form => comparison::difference(history, level, form::perform),
             Self::Addresses => addresses::difference(history, level),
             Self::Recovery => recovery::difference(history, level),
+            Self::LateCopies => late_copies::difference(history, level),
             Self::Memory => memory::difference(history, level),
         }
     }

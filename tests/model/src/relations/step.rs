@@ -81,6 +81,8 @@ pub enum Step {
     MoveDate(i64),
     /// The date goes back by so many nanoseconds. It returns before the next step that is not a wait.
     DateGoesBack(u64),
+    /// A copy of an earlier reservation with an id arrives. The number chooses among those that were admitted.
+    LateCopy(usize),
     Restart,
     Backup,
     /// The cluster is lost. A new one starts from the last backup, on a machine whose clock is ahead by so many nanoseconds.

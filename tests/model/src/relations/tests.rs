@@ -6,7 +6,7 @@ use std::fmt;
 use std::panic::catch_unwind;
 
 use quorate_limits::Policy;
-use quorate_limits::feature_level::{CLIENT_QUOTAS, LATEST};
+use quorate_limits::feature_level::{CLIENT_QUOTAS, INVOICES, LATEST};
 
 use super::Relation;
 use super::cluster::Cluster;
@@ -16,8 +16,8 @@ use super::step::{Line, Step};
 use super::story::story;
 use crate::tests::setting;
 
-const RELATIONS: u64 = 10;
-const STEPS: u64 = 125_000;
+const RELATIONS: u64 = 11;
+const STEPS: u64 = 137_500;
 
 struct Finding {
     relation: Relation,
@@ -122,6 +122,17 @@ fn accounts_change_no_decision_without_refunds_and_adjustments() {
 #[test]
 fn counters_go_soon_after_their_use_has_ended() {
     assert_holds(Relation::Memory);
+}
+
+#[test]
+fn late_copies_with_a_nonce_change_no_answer() {
+    assert_holds(Relation::LateCopies);
+}
+
+#[test]
+fn late_copies_without_a_nonce_are_charged_again() {
+    let differs = |seed| Relation::LateCopies.difference(&Relation::LateCopies.history(seed, INVOICES), INVOICES);
+    assert!((0..200).any(|seed| differs(seed).is_some()));
 }
 
 #[test]

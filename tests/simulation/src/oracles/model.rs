@@ -71,7 +71,8 @@ impl ModelCheck {
             Command::Reservation(
                 ReservationCommand::Attempt(attempt)
                 | ReservationCommand::WaitingAttempt(attempt)
-                | ReservationCommand::Report(attempt),
+                | ReservationCommand::Report(attempt)
+                | ReservationCommand::AttemptWithNonce(attempt, ..),
             ) => (is_own(&attempt.charges), attempt.reserve.map(|reserve| reserve.reservation)),
             Command::Reservation(ReservationCommand::Lease(lease)) => (is_own(&lease.charges), Some(lease.reservation)),
             Command::Reservation(

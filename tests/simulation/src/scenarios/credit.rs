@@ -65,7 +65,10 @@ pub fn older_member(seed: u64, bug: Option<Bug>) -> Report {
             let refusals = async {
                 let put = PolicyChange::Put(Owner::Api, vec![policy()]);
                 assert_refused("the policy", limiter.change_policies(put, TIMEOUT).await);
-                assert_refused("a report with a time", limiter.report(&request("a", 1, time), None, TIMEOUT).await);
+                assert_refused(
+                    "a report with a time",
+                    limiter.report(&request("a", 1, time), None, None, TIMEOUT).await,
+                );
                 let [refund, pack] =
                     [Movement::Refund, Movement::Pack].map(|it| adjustment("a", it, 1, "early".to_owned()));
                 assert_refused("a refund", limiter.adjust(&refund, TIMEOUT).await);

@@ -1,6 +1,6 @@
 //! What is done with a matched request, and its command.
 
-use quorate_limits::{Attempt, Command, EncodedCommands, Matched, ReservationCommand, TooLarge};
+use quorate_limits::{Attempt, AttemptKind, Command, EncodedCommands, Matched, Nonce, ReservationCommand, TooLarge};
 
 use super::reset_scope::ResetScope;
 use crate::admission::{Consistency, REQUEST_BYTES_MAX};
@@ -12,17 +12,19 @@ pub struct Action<'a> {
     pub refund: Refund,
 }
 
-/// The revision and the charges of an [`Attempt`] are replaced by those of the match.
 #[derive(Clone, Copy)]
 pub enum Operation<'a> {
     Decide,
     Read(Consistency),
     Reset(&'a ResetScope<'a>),
-    Attempt(&'a Attempt),
-    /// An attempt whose denial starts no block.
-    WaitingAttempt(&'a Attempt),
-    /// An attempt whose key is remembered as that of a report.
-    Report(&'a Attempt),
+    Attempt(&'a UnmatchedAttempt, AttemptKind),
+}
+
+/// The revision and the charges of its `attempt` are replaced by those of the match.
+#[derive(Clone)]
+pub struct UnmatchedAttempt {
+    pub attempt: Attempt,
+    pub nonce: Option<Nonce>,
 }
 
 /// How long a request whose policies fail open waits for the leader.
@@ -72,13 +74,13 @@ impl<'a> Action<'a> {
     pub fn command(self, matched: &Matched) -> Command {
         let revision = matched.revision;
         let charges = matched.charges.clone();
-        let complete = |attempt: &Attempt, charges| Box::new(Attempt { revision, charges, ..attempt.clone() });
         match self.operation {
             Operation::Decide | Operation::Read(_) => Command::Decide { revision, charges },
             Operation::Reset(_) => Command::Reset { revision, charges },
-            Operation::Attempt(attempt) => ReservationCommand::Attempt(complete(attempt, charges)).into(),
-            Operation::WaitingAttempt(attempt) => ReservationCommand::WaitingAttempt(complete(attempt, charges)).into(),
-            Operation::Report(report) => ReservationCommand::Report(complete(report, charges)).into(),
+            Operation::Attempt(UnmatchedAttempt { attempt, nonce }, kind) => {
+                let attempt = Box::new(Attempt { revision, charges, ..attempt.clone() });
+                ReservationCommand::of_attempt(attempt, kind, *nonce).into()
+            }
         }
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, RESERVATIONS};
 use quorate_limits::{
-    Attempt, Attempted, Command, LiveReservation, Outcome, Request, RequestKey, ReservationCommand, ReservationId,
-    ReservationOutcome, Reserve, SmallVec,
+    Attempt, AttemptKind, Attempted, Command, LiveReservation, Nonce, Outcome, Request, RequestKey, ReservationCommand,
+    ReservationId, ReservationOutcome, Reserve, SmallVec,
 };
 use quorate_node_platform::Platform;
 
-use super::action::{Action, Operation, Patience};
+use super::action::{Action, Operation, Patience, UnmatchedAttempt};
 use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::Evaluated;
 use super::waiting::Waiter;
@@ -23,6 +23,7 @@ pub struct AttemptOptions {
     /// Charge fewer hits if not all of them are left.
     pub is_partial: bool,
     pub key: Option<RequestKey>,
+    pub nonce: Option<Nonce>,
     pub reservation: Option<Reservation>,
     /// Wait the whole deadline even in an outage. A caller that repeats the request elsewhere when it times out may get a
     /// decision there, while it would accept an admission without one.
@@ -88,14 +89,19 @@ impl<P: Platform> Limiter<P> {
             return Ok(Err(ReservationOutcome::NotYet));
         };
         let mut answer = if wait.is_zero() {
-            self.attempt_once(request, Action::new(Operation::Attempt(&attempt), patience), deadline).await?
+            self.attempt_once(
+                request,
+                Action::new(Operation::Attempt(&attempt, AttemptKind::Immediate), patience),
+                deadline,
+            )
+            .await?
         } else {
             Box::pin(Waiter::new(self, request, &attempt, wait).run(patience, deadline)).await?
         };
         if let Ok(AttemptVerdict { verdict, .. }) = &mut answer {
             verdict.note(&self.usage, request);
             if !verdict.admitted && (reserves || !wait.is_zero()) {
-                Box::pin(self.expect_settlements(verdict, attempt.partial)).await;
+                Box::pin(self.expect_settlements(verdict, attempt.attempt.partial)).await;
             }
         }
         Ok(answer)
@@ -106,13 +112,13 @@ impl<P: Platform> Limiter<P> {
         &self,
         request: &Request,
         options: AttemptOptions,
-    ) -> Result<Option<Attempt>, UnavailableReason> {
+    ) -> Result<Option<UnmatchedAttempt>, UnavailableReason> {
         let rules = self.consensus.state().rules();
         self.check_joined(&rules)?;
         if !self.reaches(RESERVATIONS).await {
             return Ok(None);
         }
-        let AttemptOptions { is_partial: partial, key, reservation, .. } = options;
+        let AttemptOptions { is_partial, key, nonce, reservation, .. } = options;
         let reserve = reservation.as_ref().map(|Reservation { ttl, slots, .. }| Reserve {
             reservation: ReservationId(rules.id_in(&request.domain, P::random())),
             ttl_ns: nanos(*ttl),
@@ -120,7 +126,27 @@ impl<P: Platform> Limiter<P> {
             wait_ns: 0,
         });
         let owner = reservation.and_then(|reservation| reservation.owner);
-        Ok(Some(Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve, owner }))
+        let unmatched = self.unmatched_attempt(is_partial, key, nonce);
+        Ok(Some(UnmatchedAttempt { attempt: Attempt { reserve, owner, ..unmatched.attempt }, ..unmatched }))
+    }
+
+    /// An attempt that reserves nothing. A cluster without nonces ignores a request for one. Any other nonce shows that the
+    /// cluster has them, even if this node has yet to learn that.
+    pub(super) fn unmatched_attempt(
+        &self,
+        partial: bool,
+        key: Option<RequestKey>,
+        nonce: Option<Nonce>,
+    ) -> UnmatchedAttempt {
+        let nonce = nonce.filter(|nonce| key.is_some() && (*nonce != Nonce::MISSING || self.nonce().is_some()));
+        let attempt = Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve: None, owner: None };
+        UnmatchedAttempt { attempt, nonce }
+    }
+
+    /// The latest nonce that this node knows, if the cluster has nonces.
+    pub fn nonce(&self) -> Option<Nonce> {
+        let state = self.consensus.state();
+        state.feature_level().has_nonces().then(|| Nonce::at(state.applied_time()))
     }
 
     pub(super) async fn attempt_once(

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use quorate_limits::{Attempt, EncodedCommands, Matched, Request, RequestKey, Rules, SmallVec};
+use quorate_limits::{AttemptKind, EncodedCommands, Matched, Nonce, Request, RequestKey, Rules};
 use quorate_node_platform::Platform;
 
-use super::action::{Action, Operation, Patience};
+use super::action::{Action, Operation, Patience, UnmatchedAttempt};
 use super::rematch::match_yielding;
 use super::round::{Deadline, Evaluated, Round};
 use super::sending::outcome_at;
@@ -30,25 +30,22 @@ pub struct CombinedCheck {
     pub request: Request,
     pub is_partial: bool,
     pub key: Option<RequestKey>,
+    pub nonce: Option<Nonce>,
     pub is_patient: bool,
 }
 
 impl CombinedCheck {
     /// A check without options.
     pub fn plain(request: Request) -> Self {
-        Self { request, is_partial: false, key: None, is_patient: false }
+        Self { request, is_partial: false, key: None, nonce: None, is_patient: false }
     }
 
-    fn attempt(&self) -> Option<Attempt> {
-        let Self { is_partial: partial, key, .. } = *self;
-        (partial || key.is_some()).then(|| Attempt {
-            revision: 0,
-            charges: SmallVec::new(),
-            partial,
-            key,
-            reserve: None,
-            owner: None,
-        })
+    fn attempt<P: Platform>(&self, limiter: &Limiter<P>) -> Option<UnmatchedAttempt> {
+        self.is_attempt().then(|| limiter.unmatched_attempt(self.is_partial, self.key, self.nonce))
+    }
+
+    fn is_attempt(&self) -> bool {
+        self.is_partial || self.key.is_some()
     }
 }
 
@@ -63,7 +60,7 @@ struct Prepared {
 
 impl Prepared {
     /// If any check fails open, those that wait their whole deadline are left out: in an outage they would keep it waiting.
-    fn without_longer_waits(self, rules: &Rules, checks: &[CombinedCheck]) -> Self {
+    fn without_longer_waits<P: Platform>(self, limiter: &Limiter<P>, rules: &Rules, checks: &[CombinedCheck]) -> Self {
         let is_open = |matched: &Matched| fails_open(rules, &matched.charges);
         if !self.matched.iter().any(is_open) {
             return self;
@@ -71,7 +68,7 @@ impl Prepared {
         let ends_early = |(at, matched): &(usize, Matched)| is_open(matched) && !checks[*at].is_patient;
         let mut open = Self::default();
         for (at, matched) in self.positions.into_iter().zip(self.matched).filter(ends_early) {
-            action(checks[at].attempt().as_ref()).push(&mut open.commands, &matched);
+            action(checks[at].attempt(limiter).as_ref()).push(&mut open.commands, &matched);
             open.positions.push(at);
             open.matched.push(matched);
         }
@@ -89,14 +86,14 @@ impl<P: Platform> Limiter<P> {
         let mut results: Vec<_> = checks.iter().map(|_| None).collect();
         let mut prepared = self.prepare_combined(&round, checks, &mut results).await;
         if self.courier.silence.since().is_some() {
-            prepared = prepared.without_longer_waits(&round.rules, checks);
+            prepared = prepared.without_longer_waits(self, &round.rules, checks);
         }
         let Prepared { positions, mut matched, commands } = prepared;
         if positions.is_empty() {
             return results;
         }
         // Only the log remembers ids, so with a single attempt all take the way of attempts.
-        let any_attempt = positions.iter().find_map(|at| checks[*at].attempt());
+        let any_attempt = positions.iter().find_map(|at| checks[*at].attempt(self));
         let mut outcomes = match self.send(action(any_attempt.as_ref()), &round.rules, &matched, commands, until).await
         {
             // Reads and repeated denials need no disk, so they have answers by themselves.
@@ -131,7 +128,7 @@ impl<P: Platform> Limiter<P> {
                 break;
             }
             let request = &check.request;
-            let attempt = check.attempt();
+            let attempt = check.attempt(self);
             let action = action(attempt.as_ref());
             if !round.is_ready_for(action, request) {
                 continue;
@@ -162,7 +159,7 @@ impl<P: Platform> Limiter<P> {
 
     fn to_combined_result(&self, check: &CombinedCheck, evaluated: Evaluated<'_>) -> AttemptResult {
         let request = &check.request;
-        if check.attempt().is_none() {
+        if !check.is_attempt() {
             let verdict = self.to_verdict(Action::DECIDE, request, evaluated, &mut LastPolicy::default())?;
             let hits = if verdict.admitted { request.hits } else { 0 };
             return Ok(Ok(AttemptVerdict { verdict, hits, reservation: None, is_queued: false }));
@@ -172,6 +169,7 @@ impl<P: Platform> Limiter<P> {
     }
 }
 
-fn action(attempt: Option<&Attempt>) -> Action<'_> {
-    Action::new(attempt.map_or(Operation::Decide, Operation::Attempt), Patience::UntilOutage)
+fn action(attempt: Option<&UnmatchedAttempt>) -> Action<'_> {
+    let operation = attempt.map_or(Operation::Decide, |attempt| Operation::Attempt(attempt, AttemptKind::Immediate));
+    Action::new(operation, Patience::UntilOutage)
 }

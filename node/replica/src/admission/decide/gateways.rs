@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_limits::{Request, ReservationOutcome};
+use quorate_limits::{AttemptKind, Request, ReservationOutcome};
 use quorate_node_platform::Platform;
 
 use super::action::{Action, Operation};
@@ -35,7 +35,9 @@ impl<P: Platform> Limiter<P> {
         let Some(attempt) = self.new_attempt(request, options).await? else {
             return Ok(Err(ReservationOutcome::NotYet));
         };
-        let answer = self.attempt_once(request, Action::for_gateway(Operation::Attempt(&attempt)), deadline).await?;
+        let answer = self
+            .attempt_once(request, Action::for_gateway(Operation::Attempt(&attempt, AttemptKind::Immediate)), deadline)
+            .await?;
         Ok(answer.inspect(|attempted| attempted.verdict.note(&self.usage, request)))
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::feature_level::{ACCOUNTS, INVOICES};
-use quorate_limits::{Attempt, Outcome, Request, RequestKey, ReservationOutcome, SmallVec};
+use quorate_limits::{AttemptKind, Nonce, Outcome, Request, RequestKey, ReservationOutcome};
 use quorate_node_platform::Platform;
 
 use super::action::{Action, Operation, Patience};
@@ -28,7 +28,13 @@ impl<P: Platform> Limiter<P> {
     /// # Errors
     /// When it is not known within `deadline` whether it was charged. With a key, the same request again is charged only
     /// once.
-    pub async fn report(&self, request: &Request, key: Option<RequestKey>, deadline: Duration) -> ReportResult {
+    pub async fn report(
+        &self,
+        request: &Request,
+        key: Option<RequestKey>,
+        nonce: Option<Nonce>,
+        deadline: Duration,
+    ) -> ReportResult {
         if request.descriptors.iter().any(|descriptor| descriptor.time.is_some()) {
             self.check_joined(&self.consensus.state().rules())?;
             if !self.reaches(INVOICES).await {
@@ -43,13 +49,10 @@ impl<P: Platform> Limiter<P> {
         if !self.reaches(ACCOUNTS).await {
             return Err(UnavailableReason::OlderMembers.into());
         }
-        let attempt =
-            Attempt { revision: 0, charges: SmallVec::new(), partial: false, key, reserve: None, owner: None };
-        let operation = if self.consensus.state().feature_level().remembers_reports() {
-            Operation::Report(&attempt)
-        } else {
-            Operation::Attempt(&attempt)
-        };
+        let attempt = self.unmatched_attempt(false, key, nonce);
+        let is_remembered = attempt.nonce.is_some() || self.consensus.state().feature_level().remembers_reports();
+        let operation =
+            Operation::Attempt(&attempt, if is_remembered { AttemptKind::Report } else { AttemptKind::Immediate });
         let to_verdict = |evaluated: Evaluated<'_>| self.to_report_verdict(request, evaluated);
         self.evaluate_single(request, Action::new(operation, Patience::WholeDeadline), deadline, to_verdict).await
     }

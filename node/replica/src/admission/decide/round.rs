@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use quorate_limits::feature_level::{ACCOUNTS, RESERVATIONS};
+use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, RESERVATIONS};
 use quorate_limits::{Matched, Outcome, Request, Rules};
 use quorate_node_platform::{Instant, Platform};
 
-use super::action::{Action, Operation, Patience};
+use super::action::{Action, Operation, Patience, UnmatchedAttempt};
 use super::rematch::{Corrections, DESCRIPTORS_AT_ONCE};
 use super::undecided::{fails_open, unavailable};
 use crate::admission::outage::open_deadline;
@@ -72,10 +72,14 @@ impl<'a, P: Platform> Round<'a, P> {
     }
 
     fn missing_level(&self, action: Action<'_>, request: &Request) -> Option<u32> {
+        let has_nonce = matches!(action.operation, Operation::Attempt(UnmatchedAttempt { nonce: Some(_), .. }, _));
+        if has_nonce && !self.limiter.consensus.state().has_reached(EVERYDAY) {
+            return Some(EVERYDAY);
+        }
         if !self.rules.level().has_accounts() && request.spends() {
             return Some(ACCOUNTS);
         }
-        let is_attempt = matches!(action.operation, Operation::Attempt(_));
+        let is_attempt = matches!(action.operation, Operation::Attempt(..));
         (is_attempt && !self.limiter.consensus.state().has_reached(RESERVATIONS)).then_some(RESERVATIONS)
     }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use openraft_rt::Instant as _;
-use quorate_limits::{Attempted, Charge, EncodedCommands, Matched, Outcome, ReservationOutcome, Rules};
+use quorate_limits::{AttemptKind, Attempted, Charge, EncodedCommands, Matched, Outcome, ReservationOutcome, Rules};
 use quorate_node_platform::{Instant, Platform};
 
 use super::action::{Action, Operation, Patience, Refund};
@@ -102,7 +102,7 @@ impl<P: Platform> Limiter<P> {
             Operation::Reset(ResetScope::One(_)) if matched.iter().all(|it| it.charges.is_empty()) => {
                 return self.reads.submit(commands, read_until).await;
             }
-            Operation::Decide | Operation::Attempt(_) | Operation::WaitingAttempt(_)
+            Operation::Decide | Operation::Attempt(_, AttemptKind::Immediate | AttemptKind::Waiting)
                 if self.would_deny(action, rules, matched) =>
             {
                 // Otherwise the leader knows better, or does not answer.

@@ -10,11 +10,11 @@ use std::time::Duration;
 use futures::future;
 use openraft_rt::Instant as _;
 use quorate_limits::feature_level::EVERYDAY;
-use quorate_limits::{Attempt, Costs, Matched, OnUnavailable, Request, Reserve, Rules};
+use quorate_limits::{Attempt, AttemptKind, Costs, Matched, Nonce, OnUnavailable, Request, Reserve, Rules};
 use quorate_node_platform::{Instant, Platform};
 use tokio::sync::Notify;
 
-use super::action::{Action, Operation, Patience};
+use super::action::{Action, Operation, Patience, UnmatchedAttempt};
 use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::{Deadline, Evaluated, Round};
 use crate::admission::verdict::queue_keys;
@@ -39,6 +39,7 @@ pub struct Waiter<'a, P: Platform> {
     limiter: &'a Limiter<P>,
     request: &'a Request,
     attempt: &'a Attempt,
+    nonce: Option<Nonce>,
     began: Instant<P>,
     wait: Duration,
     place: Option<QueuePosition>,
@@ -49,12 +50,13 @@ pub struct Waiter<'a, P: Platform> {
 }
 
 impl<'a, P: Platform> Waiter<'a, P> {
-    pub fn new(limiter: &'a Limiter<P>, request: &'a Request, attempt: &'a Attempt, wait: Duration) -> Self {
+    pub fn new(limiter: &'a Limiter<P>, request: &'a Request, unmatched: &'a UnmatchedAttempt, wait: Duration) -> Self {
+        let UnmatchedAttempt { ref attempt, nonce } = *unmatched;
         let id = attempt.reserve.map(|reserve| reserve.reservation);
         let called = id.map(|id| limiter.waiters.call(id)).unwrap_or_default();
         let awaited = id.map(|id| Awaited::Slots { reservation: id, place: attempt.key.map_or(id.0, |key| key.id) });
         let client = awaited.map(|awaited| limiter.waiting_client(awaited));
-        Self { limiter, request, attempt, began: P::now(), wait, place: None, called, client }
+        Self { limiter, request, attempt, nonce, began: P::now(), wait, place: None, called, client }
     }
 
     /// `deadline` applies to each attempt.
@@ -105,10 +107,10 @@ impl<'a, P: Platform> Waiter<'a, P> {
         let Self { limiter, request, .. } = *self;
         let waited = P::now().saturating_duration_since(self.began);
         let reserve = self.attempt.reserve.map(|reserve| Reserve { wait_ns: nanos(self.left()), ..reserve });
-        let attempt = Attempt { reserve, ..self.attempt.clone() };
-        let has_blocks = limiter.consensus.state().has_reached(EVERYDAY);
-        let operation = if has_blocks { Operation::WaitingAttempt(&attempt) } else { Operation::Attempt(&attempt) };
-        let action = Action::new(operation, patience);
+        let attempt = UnmatchedAttempt { attempt: Attempt { reserve, ..self.attempt.clone() }, nonce: self.nonce };
+        let has_blocks = self.nonce.is_some() || limiter.consensus.state().has_reached(EVERYDAY);
+        let kind = if has_blocks { AttemptKind::Waiting } else { AttemptKind::Immediate };
+        let action = Action::new(Operation::Attempt(&attempt, kind), patience);
         let read = |evaluated: Evaluated<'_>| limiter.to_attempt_verdict(request, evaluated);
         let mut round = Round::first(limiter);
         let deadline = Deadline::after(deadline);
@@ -199,9 +201,10 @@ impl<'a, P: Platform> Waiter<'a, P> {
     }
 
     /// The queue of requests that a new one must not pass. `None` if it takes nothing from them, if it has its answer already,
-    /// or if it will be denied whatever they get.
+    /// or if it will be denied or refused whatever they get.
     fn queue_of_others(&self) -> Option<Queue> {
-        if self.request.hits <= 0 && !self.request.spends() {
+        let is_stale = self.nonce.is_some_and(|nonce| nonce.has_expired(self.limiter.consensus.state().applied_time()));
+        if is_stale || (self.request.hits <= 0 && !self.request.spends()) {
             return None;
         }
         let rules = self.limiter.consensus.state().rules();

@@ -121,7 +121,7 @@ fn respond(
             let fault = refusal.culprit().and_then(path_of).map(|path| Fault { path, message: error.clone() });
             answer::json(
                 status_of(&refusal),
-                &ErrorBody { error, code: refusal.code(), faults: fault.into_iter().collect() },
+                &ErrorBody { faults: fault.into_iter().collect(), ..ErrorBody::new(refusal.code(), error) },
             )
         }
         Err(unavailable) => unknown(unavailable.reason),

@@ -31,14 +31,11 @@ impl Ledger {
             // The witness checks what clients of accounts are answered. All other costs are settled in the model's domains.
             (Command::Account(_) | Command::Reservation(ReservationCommand::SettleCosts { .. }), _) => Ok(()),
             (Command::Decide { charges, .. }, _) if self.is_in(accounts::DOMAIN, charges) => Ok(()),
-            (
-                Command::Reservation(
-                    ReservationCommand::Attempt(attempt)
-                    | ReservationCommand::WaitingAttempt(attempt)
-                    | ReservationCommand::Report(attempt),
-                ),
-                _,
-            ) if self.is_in(accounts::DOMAIN, &attempt.charges) => Ok(()),
+            (Command::Reservation(command), _)
+                if command.attempt().is_some_and(|(attempt, _)| self.is_in(accounts::DOMAIN, &attempt.charges)) =>
+            {
+                Ok(())
+            }
             // The witness checks by which limit these are decided.
             (Command::Decide { charges, .. }, Outcome::Decided(_) | Outcome::OverridesChanged { .. })
                 if self.is_in(IMPORT_DOMAIN, charges) =>
@@ -106,7 +103,9 @@ impl Ledger {
 fn level_of(command: &Command) -> u32 {
     match command {
         Command::ChangeBindings(_) | Command::Staging(StagingCommand::StageBindings { .. }) => BINDINGS,
-        Command::Reservation(ReservationCommand::WaitingAttempt(_)) => EVERYDAY,
+        Command::Reservation(ReservationCommand::WaitingAttempt(_) | ReservationCommand::AttemptWithNonce(..)) => {
+            EVERYDAY
+        }
         Command::ChangePolicies(change) if change.feature_level() >= EVERYDAY => EVERYDAY,
         _ if needs_invoices(command) => INVOICES,
         _ if needs_accounts(command) => ACCOUNTS,

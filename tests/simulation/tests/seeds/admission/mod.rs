@@ -1,6 +1,7 @@
 //! Blocks, resets and waits, as the nodes of a cluster handle them. The reference model checks every command.
 
 mod lockouts;
+mod nonces;
 mod waiting;
 
 use std::time::Duration;

@@ -1,0 +1,72 @@
+//! The header `Quorate-Nonce`, with which a request that has an id is never charged after that id is forgotten.
+
+use std::convert::Infallible;
+
+use axum::body::Body;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderName, Response, StatusCode};
+use quorate_api::http::{ErrorBody, ErrorCode};
+use quorate_limits::Nonce;
+
+use super::HttpState;
+use super::answer::{self, BadRequest, bad_request};
+
+const NAME: HeaderName = HeaderName::from_static("quorate-nonce");
+
+#[derive(Clone, Copy)]
+pub enum NonceHeader {
+    Absent,
+    Invalid,
+    Given(Nonce),
+}
+
+impl NonceHeader {
+    pub fn of(headers: &HeaderMap) -> Self {
+        let Some(value) = headers.get(NAME) else { return Self::Absent };
+        value.to_str().ok().and_then(|text| text.parse().ok()).map_or(Self::Invalid, |it| Self::Given(Nonce(it)))
+    }
+
+    pub(super) fn nonce(self) -> Result<Option<Nonce>, BadRequest> {
+        match self {
+            Self::Absent => Ok(None),
+            Self::Invalid => {
+                Err(bad_request("the header Quorate-Nonce is not a number; give a nonce from a response, or 0"))
+            }
+            Self::Given(nonce) => Ok(Some(nonce)),
+        }
+    }
+
+    /// Adds a later nonce to a response, so that a busy client is never refused. A client without one must get it from a
+    /// refusal, which comes from the leader: this node may be far behind.
+    pub(super) fn renew(self, http_state: &HttpState, mut response: Response<Body>) -> Response<Body> {
+        if let Self::Given(sent) = self
+            && sent != Nonce::MISSING
+            && let Some(later) = http_state.node.limiter().nonce().filter(|own| *own > sent)
+        {
+            response.headers_mut().insert(NAME, later.0.into());
+        }
+        response
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for NonceHeader {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self::of(&parts.headers))
+    }
+}
+
+/// The response to a request whose nonce is not valid.
+pub(super) fn refuse_stale(current: Nonce) -> Response<Body> {
+    let text = "this request has no nonce from the last minute; nothing was changed. Send it again with this nonce, unless \
+                an earlier copy may have been charged";
+    answer::json(
+        StatusCode::CONFLICT,
+        &ErrorBody { nonce: Some(current.0), ..ErrorBody::new(ErrorCode::StaleNonce, text) },
+    )
+}
+
+#[cfg(test)]
+mod tests;
