@@ -25,6 +25,8 @@ pub(crate) struct Answer {
     pub stream: Option<Incoming>,
     /// What the node says that it is. Only responses with decisions say it, and none of release 0.3.0.
     pub role: Option<Role>,
+    /// A later nonce than that of the request.
+    pub nonce: Option<u64>,
     /// When the request was sent.
     pub sent: Deadline,
     /// Whether an earlier request without an answer may have had the same effect.
@@ -36,7 +38,7 @@ pub(crate) struct Answer {
 pub(crate) enum Failure {
     /// No byte of the request reached the node.
     NotSent(String),
-    /// The request was not sent, because nodes may have forgotten its id, or one that was combined with it.
+    /// The request was not sent or was refused, because nodes may have forgotten its id, or one that was combined with it.
     TooLate,
     Unknown(String),
     /// The node answered with an error of its own.

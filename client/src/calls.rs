@@ -13,6 +13,7 @@ use crate::clock::Deadline;
 use crate::connection::announced_time;
 use crate::hook::Hook;
 use crate::nodes::Node;
+use crate::nonce::{self, LatestNonce, NonceUse};
 use crate::probes::{Prober, Sign, ask_overdue, find_leader};
 use crate::request::{Call, Purpose};
 use crate::request_body::TooLate;
@@ -29,8 +30,8 @@ const PATIENCE_MIN: Duration = Duration::from_millis(100);
 const ROUNDING: Duration = Duration::from_millis(2);
 /// Nodes remember the id of a check or report for a minute, so a later repetition could be charged again.
 const ID_KEPT: Duration = Duration::from_secs(55);
-/// A waiting check leaves a silent node in time to ask another one within [`ID_KEPT`].
-const CHECK_ATTEMPT_MAX: Duration = Duration::from_secs(50);
+/// A call that waits for quota leaves a silent node in time to ask another one while its nonce is valid.
+const WAITING_ATTEMPT_MAX: Duration = Duration::from_secs(45);
 const KNOWN_OUTAGE: &str = "the cluster has an outage";
 const FLOODED: &str = "this process has too many calls in flight to tell whether the cluster is unavailable";
 
@@ -46,6 +47,7 @@ pub(crate) struct Caller {
     pub flood: Flood,
     /// Permits for the refunds and settlements that are repeated in the background.
     pub backlog: Semaphore,
+    pub nonce: LatestNonce,
     pub throttle: Throttle,
     pub hook: Option<Hook>,
     pub deadline: Duration,
@@ -83,6 +85,14 @@ impl Caller {
         let mut attempts = Attempts::new(self, call, domain);
         let answer = attempts.run().await?;
         Ok(answer.ok_or(attempts.unanswered)?)
+    }
+
+    /// Like [`ask`](Self::ask). It also returns the nonce with which a later call can repeat this one.
+    pub async fn ask_and_keep_nonce(&self, call: &Call, domain: &str) -> (Result<Answer, CodedError>, NonceUse) {
+        let mut attempts = Attempts::new(self, call, domain);
+        let ending = attempts.run().await;
+        let nonce = attempts.nonce.map_or(call.nonce, NonceUse::Inherited);
+        (ending.map_err(CodedError::from).and_then(|answer| Ok(answer.ok_or(attempts.unanswered)?)), nonce)
     }
 
     /// Like [`call`](Self::call), but if no node answers, the last server error counts as the answer.
@@ -133,6 +143,8 @@ struct Attempts<'a> {
     is_cluster_full: bool,
     /// [`ID_KEPT`] after the first attempt that may take effect, if the call has a short-lived id.
     send_by: Option<Deadline>,
+    /// That of the last attempt.
+    nonce: Option<u64>,
     start: Instant,
 }
 
@@ -163,6 +175,7 @@ impl<'a> Attempts<'a> {
             has_timed_out: false,
             is_cluster_full: false,
             send_by: None,
+            nonce: None,
             start: Instant::now(),
         }
     }
@@ -338,16 +351,45 @@ impl<'a> Attempts<'a> {
             Ok(identity) => identity,
             Err(reason) => return self.without_credentials(reason, end),
         };
-        let call = self.call.with_wait(wait);
-        let may_combine = self.caller.combines && !self.has_timed_out && self.call.is_prompt();
-        let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
-        self.progress = Progress::default();
-        let progress = &mut self.progress;
-        let send_by = self.send_by;
-        let attempt =
-            Attempt { node, call: &call, identity: &identity, start, end, wait, send_by, may_combine, progress };
-        let result = transport.attempt(attempt).await;
-        (awaited.prober, self.progress.may_be_sent) = (None, false);
+        self.nonce = match self.call.nonce {
+            NonceUse::Nothing => None,
+            NonceUse::Latest => Some(self.fixed_nonce().unwrap_or_else(|| self.caller.nonce.get())),
+            NonceUse::Inherited(nonce) => Some(nonce),
+        };
+        let mut sent = start;
+        let result = loop {
+            let wait = wait.saturating_sub(sent - start);
+            let call = self.call.with_wait(wait);
+            let may_combine = self.caller.combines && !self.has_timed_out && self.call.is_prompt();
+            let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
+            self.progress = Progress::default();
+            let Self { send_by, nonce, ref mut progress, .. } = *self;
+            let attempt = Attempt {
+                node,
+                call: &call,
+                identity: &identity,
+                start: sent,
+                end,
+                wait,
+                send_by,
+                nonce,
+                may_combine,
+                progress,
+            };
+            let result = transport.attempt(attempt).await;
+            (awaited.prober, self.progress.may_be_sent) = (None, false);
+            let Some(current) = result.as_ref().ok().and_then(|answer| self.learn_nonce(answer)) else { break result };
+            sent = Instant::now();
+            match self.fixed_nonce() {
+                Some(fixed) if !nonce::is_valid(fixed, current) => {
+                    self.unanswered.note(Failure::TooLate);
+                    return Break(Ok(None));
+                }
+                // Only a pause of this process lets it read a response so late, and that must not fail open.
+                _ if sent >= end => return Continue(Failure::TooLate),
+                fixed => self.nonce = fixed.or(Some(current)),
+            }
+        };
         self.note_sign(&result);
         // The announced time does not include the wait.
         let patience = patience.saturating_sub(wait);
@@ -367,6 +409,23 @@ impl<'a> Attempts<'a> {
                 Continue(failure)
             }
         }
+    }
+
+    fn fixed_nonce(&self) -> Option<u64> {
+        self.nonce.filter(|nonce| nonce::is_fixed(*nonce, self.unanswered.may_have_happened))
+    }
+
+    /// Gives the nonce of an answer to the client. Returns it if the answer refuses the call's own, which may be replaced.
+    fn learn_nonce(&self, answer: &Answer) -> Option<u64> {
+        self.nonce?;
+        let Some(current) = nonce::of_refusal(answer) else {
+            if let Some(later) = answer.nonce {
+                self.caller.nonce.raise(later);
+            }
+            return None;
+        };
+        self.caller.nonce.replace(current);
+        (self.call.nonce == NonceUse::Latest).then_some(current)
     }
 
     /// Whether the call ends after a node has declined it. Repeatable calls wait for better times, unless the whole
@@ -417,7 +476,7 @@ fn patience_for(call: &Call, left: Duration, wait: Duration) -> Duration {
     // The other half is for the next node.
     let half = (left.saturating_sub(wait) / 2).max(PATIENCE_MIN);
     let patience = left.min(wait + half);
-    if call.is_waiting_check() { patience.min(CHECK_ATTEMPT_MAX) } else { patience }
+    if call.waits_for_quota() { patience.min(WAITING_ATTEMPT_MAX) } else { patience }
 }
 
 /// Whether the node has used all the time that an attempt has announced to it.
@@ -491,66 +550,4 @@ impl From<Unanswered> for CodedError {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::atomic::AtomicU32;
-    use std::sync::atomic::Ordering::Relaxed;
-
-    use super::*;
-    use crate::clock::tests::suspend;
-    use crate::wait::CHECK_ROUND_MAX;
-    use crate::{Check, Client, ClientBuilder, Report};
-
-    /// A client of three nodes, and the number of requests that they got. Each fails after a suspension of 30 s.
-    async fn failing_nodes(mut builder: ClientBuilder) -> (Client, Arc<AtomicU32>) {
-        let requests = Arc::new(AtomicU32::new(0));
-        for _ in 0..3 {
-            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            builder = builder.endpoint(format!("http://{}", listener.local_addr().unwrap()));
-            let requests = Arc::clone(&requests);
-            let fail = async move |body: String| {
-                if !body.contains("quorate-probe") {
-                    requests.fetch_add(1, Relaxed);
-                    suspend(30);
-                }
-                http::StatusCode::INTERNAL_SERVER_ERROR
-            };
-            let router = axum::Router::new().route("/v1/{route}", axum::routing::post(fail));
-            tokio::spawn(axum::serve(listener, router).into_future());
-        }
-        (builder.deadline(Duration::from_secs(40)).build().unwrap(), requests)
-    }
-
-    #[tokio::test]
-    async fn check_and_report_reach_no_node_after_their_id_is_forgotten() {
-        for builder in [Client::builder(), Client::builder().in_order()] {
-            let (client, requests) = failing_nodes(builder.on_unavailable(OnUnavailable::Allow)).await;
-            client.check(Check::client("a").exactly_once()).await.unwrap_err();
-            assert_eq!(requests.swap(0, Relaxed), 2);
-            client.report(Report::client("a")).await.unwrap_err();
-            assert_eq!(requests.load(Relaxed), 2);
-        }
-    }
-
-    #[tokio::test]
-    async fn checks_that_are_delayed_before_they_are_written_are_neither_sent_nor_admitted() {
-        let (client, requests) = failing_nodes(Client::builder()).await;
-        let call = Call::check(&Check::client("a").id("1")).unwrap();
-        let node = client.caller.transport.nodes.next(false).await.unwrap().node;
-        let attempt = async || {
-            let mut attempts = Attempts::new(&client.caller, &call, "");
-            let failure = attempts.attempt(node, Duration::ZERO, Duration::from_secs(40)).await;
-            attempts.unanswered.note(failure.continue_value().unwrap());
-            assert!(attempts.unanswered.is_own_overload && !attempts.unanswered.may_have_happened);
-        };
-        // The first goes alone, and the others share a request.
-        tokio::join!(biased; attempt(), attempt(), attempt(), async { suspend(60) });
-        assert_eq!(requests.load(Relaxed), 0);
-    }
-
-    #[test]
-    fn waiting_check_leaves_a_silent_node_while_its_id_is_kept() {
-        let call = Call::new(http::Method::POST, "/").purpose(Purpose::Check).repeatable(true).waits(CHECK_ROUND_MAX);
-        assert_eq!(patience_for(&call, Duration::from_secs(44), CHECK_ROUND_MAX), Duration::from_secs(42));
-        assert_eq!(patience_for(&call, Duration::from_secs(70), CHECK_ROUND_MAX), Duration::from_secs(50));
-    }
-}
+mod tests;

@@ -144,8 +144,12 @@ impl Check {
         self
     }
 
+    pub(crate) fn has_id(&self) -> bool {
+        self.id.is_some()
+    }
+
     pub(crate) fn is_repeatable(&self) -> bool {
-        self.id.is_some() || (self.hits == 0 && self.costs.values().all(|cost| *cost == 0))
+        self.has_id() || (self.hits == 0 && self.costs.values().all(|cost| *cost == 0))
     }
 
     pub(crate) fn domain_name(&self) -> &str {

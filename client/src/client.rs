@@ -17,6 +17,7 @@ use crate::credentials::{Identities, Identity, Source, authorization};
 use crate::error::FailsWith;
 use crate::hook::Hook;
 use crate::nodes::Nodes;
+use crate::nonce::LatestNonce;
 use crate::origin::Origin;
 use crate::probes::Prober;
 use crate::throttle::Throttle;
@@ -371,6 +372,7 @@ impl ClientBuilder {
             activity,
             flood: Flood::default(),
             backlog: Semaphore::new(BACKLOG_MAX),
+            nonce: LatestNonce::default(),
             throttle,
             hook,
             deadline,

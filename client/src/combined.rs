@@ -100,5 +100,8 @@ fn combined_body(members: &[Member]) -> RequestBody {
         body.extend_from_slice(&member.body.bytes);
     }
     body.extend_from_slice(END);
-    RequestBody { bytes: body.into(), send_by: members.iter().filter_map(|member| member.body.send_by).min() }
+    let send_by = members.iter().filter_map(|member| member.body.send_by).min();
+    // An earlier nonce than a check's own can only get it refused.
+    let nonce = members.iter().filter_map(|member| member.body.nonce).min();
+    RequestBody { bytes: body.into(), send_by, nonce }
 }

@@ -240,7 +240,7 @@ mod tests {
     static NOW: LazyLock<Instant> = LazyLock::new(Instant::now);
 
     fn enter(combiner: &Arc<Combiner>, body: &str) -> Entry {
-        let body = RequestBody { bytes: body.to_owned().into(), send_by: None };
+        let body = RequestBody { bytes: body.to_owned().into(), ..RequestBody::default() };
         Arc::clone(combiner).enter(body, None, *NOW..*NOW)
     }
 

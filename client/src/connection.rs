@@ -18,6 +18,7 @@ use crate::answer::{Answer, Failure};
 use crate::clock::Deadline;
 use crate::credentials::Identity;
 use crate::nodes::{Node, Nodes, Role};
+use crate::nonce::{self, NONCE_HEADER};
 use crate::origin::Origin;
 use crate::pool::{Pool, Route};
 use crate::request_body::{RequestBody, TooLate};
@@ -124,6 +125,9 @@ impl Connections {
         if let Some(authorization) = &identity.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
+        if let Some(nonce) = body.nonce {
+            request = request.header(&NONCE_HEADER, nonce);
+        }
         request.body(body).map_err(|error| Failure::NotSent(format!("{path:?} is not a valid path: {error}")))
     }
 
@@ -167,6 +171,7 @@ impl Connections {
         };
         let answer = Answer {
             status: parts.status,
+            nonce: nonce::of_headers(&parts.headers),
             headers: parts.headers,
             body: Bytes::new(),
             stream: None,

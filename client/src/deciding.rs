@@ -8,9 +8,10 @@ use http::Method;
 use crate::activity::Work;
 use crate::calls::Caller;
 use crate::decision_body::{read_decision, read_report};
+use crate::nonce::NonceUse;
 use crate::request::{Call, Purpose};
 use crate::throttle::Warning;
-use crate::wait::{CHECK_ROUND_MAX, Wait};
+use crate::wait::Wait;
 use crate::{Check, CodedError, Decision, Observation, OnUnavailable, Operation, Outcome, mistakes};
 
 pub(crate) async fn check(caller: &Caller, check: &Check) -> Result<Decision, CodedError> {
@@ -27,9 +28,10 @@ pub(crate) async fn check(caller: &Caller, check: &Check) -> Result<Decision, Co
 }
 
 async fn wait_for_turn(caller: &Caller, check: &Check) -> Result<Decision, CodedError> {
-    let mut wait = Wait::begin(check.longest_wait(), CHECK_ROUND_MAX);
+    let mut wait = Wait::begin(check.longest_wait());
     loop {
         let mut answer = caller.ask(&Call::check(check)?.waits(wait.round()), check.domain_name()).await?;
+        wait.note_repeated(answer.is_repeated);
         let decision = read_decision(&mut answer, check, &caller.throttle)?;
         if !wait.continues_after(&decision, &caller.activity).await {
             return Ok(decision);
@@ -40,7 +42,8 @@ async fn wait_for_turn(caller: &Caller, check: &Check) -> Result<Decision, Coded
 pub(crate) async fn report(caller: &Caller, report: &Check) -> Result<Decision, CodedError> {
     let pending = PendingDecision::begin(caller, Operation::Report, report);
     let result = async {
-        let call = Call::new(Method::POST, "/v1/report").purpose(Purpose::Report).json(report)?.repeatable(true);
+        let call = Call::new(Method::POST, "/v1/report").purpose(Purpose::Report).json(report)?;
+        let call = call.repeatable(true).nonce(NonceUse::Latest);
         let mut answer = caller.ask(&call, report.domain_name()).await?;
         read_report(&mut answer, report, &caller.throttle)
     };

@@ -39,7 +39,7 @@
 //   connection  # one exchange with one node
 //   pool  # the connections of one runtime
 //   combiner  # which checks share a request
-//   reply  # each check's part of a combined response
+//   nonce reply  # keeps a delayed copy from being charged again; each check's part of a combined response
 //   answer request_body  # what one node responded; a body that is not sent too late
 //   credential_files nodes report settlement
 //     # files that are read again; which node is next; what was spent; what a reservation used
@@ -79,6 +79,7 @@ mod layer;
 mod lock;
 mod mistakes;
 mod nodes;
+mod nonce;
 mod notice;
 mod origin;
 mod outage;

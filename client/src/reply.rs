@@ -25,6 +25,7 @@ pub(crate) struct Part {
     headers: Bytes,
     body: Bytes,
     role: Option<Role>,
+    nonce: Option<u64>,
     sent: Deadline,
 }
 
@@ -76,6 +77,7 @@ pub(crate) fn split(answer: &Answer, count: usize) -> Result<Vec<Reply>, String>
                 headers: slice(headers),
                 body: slice(body),
                 role: answer.role,
+                nonce: answer.nonce,
                 sent: answer.sent,
             })
         });
@@ -85,7 +87,7 @@ pub(crate) fn split(answer: &Answer, count: usize) -> Result<Vec<Reply>, String>
 
 impl From<Part> for Answer {
     /// Leaves out headers that are not valid: the decision is in the status and the body.
-    fn from(Part { status, headers, body, role, sent }: Part) -> Self {
+    fn from(Part { status, headers, body, role, nonce, sent }: Part) -> Self {
         let HeadersBody { ratelimit_policy, ratelimit, retry_after } =
             serde_json::from_slice(&headers).unwrap_or_default();
         let mut headers = HeaderMap::new();
@@ -94,6 +96,6 @@ impl From<Part> for Answer {
                 headers.insert(name, value);
             }
         }
-        Self { status, headers, body, stream: None, role, sent, is_repeated: false }
+        Self { status, headers, body, stream: None, role, nonce, sent, is_repeated: false }
     }
 }

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::check::CHECK_PATH;
 use crate::encoding::duration;
+use crate::nonce::NonceUse;
 use crate::pool::Queue;
 use crate::wait::WAIT_MIN;
 use crate::{Check, Error};
@@ -61,6 +62,7 @@ pub struct Call {
     /// Whether the caller reads the body of a successful response itself.
     pub(crate) is_streamed: bool,
     pub(crate) purpose: Purpose,
+    pub(crate) nonce: NonceUse,
 }
 
 impl Call {
@@ -71,7 +73,8 @@ impl Call {
 
     pub(crate) fn check(check: &Check) -> Result<Self, Error> {
         let call = Self::with_path(Method::POST, Cow::Borrowed(CHECK_PATH)).purpose(Purpose::Check);
-        call.repeatable(check.is_repeatable()).json(check)
+        let nonce = if check.has_id() { NonceUse::Latest } else { NonceUse::Nothing };
+        call.repeatable(check.is_repeatable()).nonce(nonce).json(check)
     }
 
     fn with_path(method: Method, path: Cow<'static, str>) -> Self {
@@ -86,6 +89,7 @@ impl Call {
             accepts_server_errors: false,
             is_streamed: false,
             purpose: Purpose::Other,
+            nonce: NonceUse::Nothing,
         }
     }
 
@@ -116,6 +120,11 @@ impl Call {
 
     pub(crate) fn purpose(mut self, purpose: Purpose) -> Self {
         self.purpose = purpose;
+        self
+    }
+
+    pub(crate) fn nonce(mut self, nonce: NonceUse) -> Self {
+        self.nonce = nonce;
         self
     }
 

@@ -14,6 +14,8 @@ pub(crate) struct RequestBody {
     pub bytes: Bytes,
     /// It is checked when the connection takes the bytes, because the process may be paused at any time before.
     pub send_by: Option<Deadline>,
+    /// It goes into a header.
+    pub nonce: Option<u64>,
 }
 
 /// The error of a body that was not sent, because its `send_by` had passed.

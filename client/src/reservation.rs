@@ -20,10 +20,11 @@ use crate::deciding::PendingDecision;
 use crate::decision_body::read_decision;
 use crate::encoding::{duration, seconds};
 use crate::error::{FailsWith, joined};
+use crate::nonce::NonceUse;
 use crate::request::{Call, Purpose};
 use crate::settlement::Usage;
 use crate::throttle::Warning;
-use crate::wait::{ROUND_MAX, WAIT_MIN, Wait};
+use crate::wait::{WAIT_MIN, Wait};
 use crate::{Check, CodedError, Decision, Error, ErrorType, Operation, Settlement, SettlementByUnit, mistakes};
 
 const TTL: Duration = Duration::from_mins(1);
@@ -98,9 +99,9 @@ impl<E: ErrorType> ReservationRequest<E> {
     }
 
     async fn ask_in_rounds(&self, mut interest: oneshot::Sender<()>) -> Result<(Decision, Option<Hold>), CodedError> {
-        let mut wait = Wait::begin(self.check.longest_wait(), ROUND_MAX);
+        let mut wait = Wait::begin(self.check.longest_wait());
         loop {
-            let (decision, hold) = self.ask(wait.round()).await?;
+            let (decision, hold) = self.ask(&mut wait).await?;
             let continues = tokio::select! {
                 biased;
                 () = interest.closed() => false,
@@ -113,7 +114,7 @@ impl<E: ErrorType> ReservationRequest<E> {
     }
 
     /// The decision of the nodes, and what they have reserved.
-    async fn ask(&self, wait: Duration) -> Result<(Decision, Option<Hold>), CodedError> {
+    async fn ask(&self, rounds: &mut Wait) -> Result<(Decision, Option<Hold>), CodedError> {
         #[derive(Serialize)]
         struct Body<'a> {
             #[serde(flatten)]
@@ -124,14 +125,16 @@ impl<E: ErrorType> ReservationRequest<E> {
         let Self { caller, check, .. } = self;
         let body = Body { check, ttl: duration(self.ttl), slots: self.slots };
         let call = Call::new(Method::POST, "/v1/holds").purpose(Purpose::Reservation);
-        let call = call.json(&body)?.repeatable(true);
-        let result = caller.ask(&call.clone().waits(wait), check.domain_name()).await;
+        let call = call.json(&body)?.repeatable(true).nonce(NonceUse::Latest);
+        let wait = rounds.round();
+        let (result, nonce) = caller.ask_and_keep_nonce(&call.clone().waits(wait), check.domain_name()).await;
         if matches!(result, Err(CodedError { error: Error::Unavailable { may_have_happened: true, .. }, .. })) {
             let call = if wait.is_zero() { call } else { call.waits(WAIT_MIN) };
-            let cancel = cancel(Arc::clone(caller), call.settles(), self.ttl, Usage::cancelled(check));
+            let cancel = cancel(Arc::clone(caller), call.nonce(nonce).settles(), self.ttl, Usage::cancelled(check));
             tokio::spawn(caller.activity.track(cancel));
         }
         let mut answer = result?;
+        rounds.note_repeated(answer.is_repeated);
         let decision = read_decision(&mut answer, check, &caller.throttle)?;
         let is_reserved = decision.admitted && !decision.is_unavailable;
         Ok((decision, is_reserved.then(|| Hold::read(Arc::clone(caller), &answer)).transpose()?))
@@ -162,7 +165,7 @@ async fn cancel(caller: Arc<Caller>, call: Call, ttl: Duration, nothing: Usage) 
         if let Ok(answer) = caller.call(&call).await {
             // The settlement takes a place of its own.
             drop(place);
-            // A denial has no reservation.
+            // A denial has no reservation, and after the refusal of its nonce no copy can make one.
             if let Ok(hold) = Hold::read(Arc::clone(&caller), &answer) {
                 hold.settle_in_background(nothing, None).await;
             }

@@ -40,6 +40,7 @@ pub(crate) struct Attempt<'a> {
     pub wait: Duration,
     /// See [`RequestBody::send_by`].
     pub send_by: Option<Deadline>,
+    pub nonce: Option<u64>,
     pub may_combine: bool,
     /// The caller also needs it if it drops the attempt.
     pub progress: &'a mut Progress,
@@ -57,8 +58,8 @@ pub(crate) struct Progress {
 impl Transport {
     /// Sends a request to one node when it is its turn. A check may share it with others.
     pub async fn attempt(&self, attempt: Attempt<'_>) -> Result<Answer, Failure> {
-        let Attempt { node, call, identity, start, end, wait, send_by, may_combine, progress } = attempt;
-        let body = || RequestBody { bytes: call.body.clone(), send_by };
+        let Attempt { node, call, identity, start, end, wait, send_by, nonce, may_combine, progress } = attempt;
+        let body = || RequestBody { bytes: call.body.clone(), send_by, nonce };
         let connections = self.connections_to(node)?;
         let name = || connections.name(node);
         let busy = || Failure::NotSent(format!("{} has not answered this client's earlier requests", name()));
@@ -126,7 +127,7 @@ impl Transport {
         end: Instant,
     ) -> Result<Answer, Failure> {
         let connections = self.connections_to(node)?;
-        let body = RequestBody { bytes: call.body.clone(), send_by: None };
+        let body = RequestBody { bytes: call.body.clone(), ..RequestBody::default() };
         let mut request = connections.request(node, identity, &call.method, &call.path, body)?;
         request.headers_mut().extend(header);
         let pool = connections.pool(&identity.tls);

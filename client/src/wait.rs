@@ -9,30 +9,36 @@ use crate::activity::Activity;
 
 /// What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait.
 pub(crate) const WAIT_MIN: Duration = Duration::from_millis(1);
-pub(crate) const ROUND_MAX: Duration = Duration::from_mins(1);
-/// Leaves time to ask a second node while the id of the check is remembered. It must exceed [`QUEUE_EARLY`].
-pub(crate) const CHECK_ROUND_MAX: Duration = Duration::from_secs(40);
+/// Leaves time to ask a second node while the nonce is valid. It must exceed [`QUEUE_EARLY`].
+pub(crate) const ROUND_MAX: Duration = Duration::from_secs(40);
 /// Keeps a denial that comes immediately from causing a busy loop.
 const ROUND_MIN: Duration = Duration::from_secs(1);
 /// How long before its quota returns a call joins the queue of a node.
 const QUEUE_EARLY: Duration = Duration::from_secs(30);
+/// An attempt without a response may still be charged. After this pause, the next round finds its id.
+const UNCERTAIN_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The wait of one check or reservation.
 pub(crate) struct Wait {
     /// At the start of the current round.
     left: Duration,
     round_start: Instant,
-    round_max: Duration,
+    has_unanswered_attempt: bool,
 }
 
 impl Wait {
-    pub fn begin(wait: Duration, round_max: Duration) -> Self {
-        Self { left: wait, round_start: Instant::now(), round_max }
+    pub fn begin(wait: Duration) -> Self {
+        Self { left: wait, round_start: Instant::now(), has_unanswered_attempt: false }
+    }
+
+    /// Learns whether the current round had an attempt without a response.
+    pub fn note_repeated(&mut self, is_repeated: bool) {
+        self.has_unanswered_attempt |= is_repeated;
     }
 
     /// How long a node may wait in the current round.
     pub fn round(&self) -> Duration {
-        self.left.min(self.round_max)
+        self.left.min(ROUND_MAX)
     }
 
     /// Whether another round follows this decision. If so, it sleeps until that is due, or until the client is closed,
@@ -40,15 +46,17 @@ impl Wait {
     pub async fn continues_after(&mut self, decision: &Decision, activity: &Activity) -> bool {
         let Some(retry) = decision.retry_after_ms.map(Duration::from_millis) else { return false };
         let elapsed = self.round_start.elapsed();
-        if decision.admitted || self.left <= self.round_max || retry > self.left.saturating_sub(elapsed) {
+        if decision.admitted || self.left <= ROUND_MAX || retry > self.left.saturating_sub(elapsed) {
             return false;
         }
         let pause = retry.saturating_sub(QUEUE_EARLY).max(ROUND_MIN.saturating_sub(elapsed));
+        let pause = if self.has_unanswered_attempt { pause.min(UNCERTAIN_PAUSE_MAX) } else { pause };
         tokio::select! {
             () = sleep(pause) => {}
             () = activity.closed() => {}
         }
-        *self = Self::begin(self.left.saturating_sub(self.round_start.elapsed()).max(WAIT_MIN), self.round_max);
+        self.left = self.left.saturating_sub(self.round_start.elapsed()).max(WAIT_MIN);
+        self.round_start = Instant::now();
         true
     }
 }
@@ -64,7 +72,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn long_wait_sleeps_until_a_node_can_wait_for_the_rest() {
         let activity = Activity::default();
-        let mut wait = Wait::begin(Duration::from_secs(100), ROUND_MAX);
+        let mut wait = Wait::begin(Duration::from_secs(100));
         assert_eq!(wait.round(), ROUND_MAX);
         assert!(!wait.continues_after(&denial(101), &activity).await);
         assert!(!wait.continues_after(&Decision::default(), &activity).await, "it never fits");
@@ -76,16 +84,27 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn last_round_still_has_a_wait() {
         let activity = Activity::default();
-        let mut wait = Wait::begin(Duration::from_secs(61), ROUND_MAX);
+        let mut wait = Wait::begin(Duration::from_secs(61));
         sleep(Duration::from_secs(62)).await;
         assert!(wait.continues_after(&denial(0), &activity).await);
         assert_eq!(wait.round(), WAIT_MIN);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn check_has_shorter_rounds() {
+    async fn pauses_are_short_after_an_attempt_without_a_response() {
         let activity = Activity::default();
-        let mut wait = Wait::begin(Duration::from_secs(55), CHECK_ROUND_MAX);
+        let start = Instant::now();
+        let mut wait = Wait { has_unanswered_attempt: true, ..Wait::begin(Duration::from_mins(10)) };
+        for _ in 0..2 {
+            assert!(wait.continues_after(&denial(300), &activity).await);
+        }
+        assert_eq!(start.elapsed(), 2 * UNCERTAIN_PAUSE_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_below_a_minute_can_have_two_rounds() {
+        let activity = Activity::default();
+        let mut wait = Wait::begin(Duration::from_secs(55));
         assert_eq!(wait.round(), Duration::from_secs(40));
         assert!(wait.continues_after(&denial(50), &activity).await);
         assert_eq!(wait.round(), Duration::from_secs(35));
@@ -96,7 +115,7 @@ mod tests {
         let activity = Activity::default();
         let decision = denial(90);
         let start = Instant::now();
-        let mut wait = Wait::begin(Duration::from_secs(100), ROUND_MAX);
+        let mut wait = Wait::begin(Duration::from_secs(100));
         let close = async {
             sleep(ROUND_MIN).await;
             activity.close();

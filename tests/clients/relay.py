@@ -153,6 +153,8 @@ class Relay:
         from_node, to_node = upstreams[node]
         to_node.write(request.head + request.body)
         response = await Message.read(from_node)
+        if b'"code":"stale_nonce"' in response.body:
+            own = note_stale(exchange, body, json.loads(response.body))
         if own:
             self.hold_after -= len(own)
             self.is_holding = self.hold_after < 0
@@ -166,7 +168,7 @@ class Relay:
             replies = zip(body["requests"], json.loads(response.body)["responses"], strict=True)
             exchange.resends = sum(is_own(check) and "resend" in reply for check, reply in replies)
         self.notify()
-        return response if self.code is None else response.with_code(self.code)
+        return response if self.code is None or exchange.stale else response.with_code(self.code)
 
     def _record(self, port: int, request: Message, body: Json) -> Exchange:
         if request.headers.get("quorate-probe") == "true":
@@ -180,6 +182,7 @@ class Relay:
                 self._nodes[usual_port], self._nodes[port], self.first = self._nodes[port], self.first, None
             timeout = request.headers.get("quorate-timeout")
             exchange = Exchange(self._nodes[port], own, is_combined="requests" in body, timeout=timeout)
+            exchange.nonce = request.headers.get("quorate-nonce")
             exchange.is_settlement = b"/settle HTTP/" in request.head
         self.exchanges.append(exchange)
         return exchange
@@ -187,6 +190,17 @@ class Relay:
 
 def is_own(call: Json) -> bool:
     return call.get("domain") != OTHERS
+
+
+def note_stale(exchange: Exchange, request: Json, response: Json) -> list[Json]:
+    """Takes the calls that were refused for their nonce out of an exchange, and returns the rest.
+
+    A library sends them again by itself, so a case's faults and counts are about that second request.
+    """
+    replies = zip(request.get("requests", [request]), response.get("responses", [{"body": response}]), strict=True)
+    rest = [call for call, reply in replies if is_own(call) and reply.get("body", {}).get("code") != "stale_nonce"]
+    exchange.stale, exchange.bodies = len(exchange.bodies) - len(rest), rest
+    return rest
 
 
 def refusal(code: str, request: Json) -> Message:

@@ -27,6 +27,10 @@ class Exchange:
     role: str | None = None
     resends: int = 0
     """How many of `bodies` the node has handed back."""
+    nonce: str | None = None
+    """The header `Quorate-Nonce`."""
+    stale: int = 0
+    """How many calls the node has refused for their nonce. They are not among `bodies`."""
 
 
 def summarize(exchanges: list[Exchange]) -> Json:
@@ -44,6 +48,8 @@ def summarize(exchanges: list[Exchange]) -> Json:
         "resends": resends,
         "calls": len(bodies) - resends,
         "ids": len({body["id"] for body in bodies if body.get("id")}),
+        "nonces": len({exchange.nonce for exchange in own} - {None, "0"}),
+        "staleNonces": sum(exchange.stale for exchange in exchanges),
         "settlements": sum(exchange.is_settlement and exchange.is_answered for exchange in own),
         "timeoutMs": milliseconds(own[0].timeout) if own else None,
         "answeredByLeader": sum(exchange.role == "leader" for exchange in own),

@@ -25,7 +25,7 @@ cases:
   - relay: {refuse: {leader: null}}
   - {await: check, expect: {admitted: true}}
   - {await: reservation, expect: {admitted: true}}
-  - sent: {ids: 2, shortestWaitMs: 1..60000, longestWaitMs: 30000..60000}
+  - sent: {ids: 2, shortestWaitMs: 1..40000, longestWaitMs: 30000..40000}
   - {check: &read {hits: 0}, expect: {remaining: 8}}
 
 - name: a wait that has run out is still sent, and a lost answer is charged once

@@ -1,0 +1,79 @@
+//! The header `Quorate-Nonce`, with which nodes refuse a copy of a request that arrives after they have forgotten its id.
+
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderName, StatusCode};
+use parking_lot::Mutex;
+use serde::Deserialize;
+
+use crate::answer::Answer;
+use crate::clock::Deadline;
+
+pub(crate) static NONCE_HEADER: HeaderName = HeaderName::from_static("quorate-nonce");
+/// Asks for a nonce. A cluster that has nonces charges nothing with it.
+const MISSING: u64 = 0;
+/// A nonce is a time of the cluster in milliseconds, and valid for so many of them.
+const VALID_MILLIS: u64 = 60_000;
+/// For how long new calls take a nonce. The rest of its minute is for their retries.
+const FRESH: Duration = Duration::from_secs(10);
+
+/// Which nonce a call sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NonceUse {
+    /// The call has no id.
+    Nothing,
+    Latest,
+    /// That of an earlier call, which this one repeats. A refusal is its answer.
+    Inherited(u64),
+}
+
+/// The latest nonce of a client, and until when it is fresh.
+#[derive(Default)]
+pub(crate) struct LatestNonce(Mutex<Option<(u64, Deadline)>>);
+
+impl LatestNonce {
+    pub fn get(&self) -> u64 {
+        self.0.lock().filter(|(_, until)| !until.has_passed()).map_or(MISSING, |(nonce, _)| nonce)
+    }
+
+    /// Takes the nonce of a response's header, unless it is from a node that is behind.
+    pub fn raise(&self, nonce: u64) {
+        let mut latest = self.0.lock();
+        if latest.is_none_or(|(known, _)| known < nonce) {
+            *latest = Some((nonce, Deadline::now().after(FRESH)));
+        }
+    }
+
+    /// Takes the nonce of a refusal. It is from the leader, and can be lower after a restore.
+    pub fn replace(&self, nonce: u64) {
+        *self.0.lock() = Some((nonce, Deadline::now().after(FRESH)));
+    }
+}
+
+/// Whether a call must keep its nonce. With a later one, it could be charged after its first charge is forgotten.
+pub(crate) fn is_fixed(nonce: u64, may_have_happened: bool) -> bool {
+    nonce != MISSING && may_have_happened
+}
+
+/// A valid nonce is refused too, if it shares a request with an older one.
+pub(crate) fn is_valid(nonce: u64, current: u64) -> bool {
+    current.checked_sub(nonce).is_some_and(|age| age < VALID_MILLIS)
+}
+
+pub(crate) fn of_headers(headers: &HeaderMap) -> Option<u64> {
+    headers.get(&NONCE_HEADER)?.to_str().ok()?.parse().ok()
+}
+
+/// The cluster's current nonce, if this answer refuses that of the request.
+pub(crate) fn of_refusal(answer: &Answer) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct Body {
+        code: String,
+        nonce: u64,
+    }
+    let body: Body = (answer.status == StatusCode::CONFLICT).then(|| answer.parse().ok())??;
+    (body.code == "stale_nonce").then_some(body.nonce)
+}
+
+#[cfg(test)]
+mod tests;
