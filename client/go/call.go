@@ -133,7 +133,11 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 			t.cause, t.hasNonceExpired = errTooLate, true
 			return nil
 		}
-		if now = time.Now(); ctx.Err() != nil || !now.Before(end) {
+		now = time.Now()
+		// A pause of this process has taken the time for the resend, which says nothing about the cluster.
+		t.wasCrowdedOut = t.wasCrowdedOut || now.Sub(end) >= noticedLate
+		end = now.Add(t.schedule.requestPatience(start, now, t.schedule.end))
+		if ctx.Err() != nil || !now.Before(end) {
 			t.recordFailure(asUnavailable(n.failure(false, errStaleNonce)), nil, now)
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -243,7 +244,7 @@ func TestRefusalsAreFollowedAtTheSameNodeAndLeaveNoTrace(t *testing.T) {
 	}
 }
 
-func TestRefusalAtTheEndOfAnAttemptIsAFailureWithoutEffect(t *testing.T) {
+func TestRefusalAtTheEndOfACallIsAFailureWithoutEffect(t *testing.T) {
 	fake, c := startWithNonce(t, Config{OnUnavailable: Allow}, 0)
 	check := call{operation: OperationCheck, path: checkPath, body: []byte("{}"), repeatable: true, nonce: new(callNonce)}
 	tried := attempts{client: c, call: check, schedule: newSchedule(context.Background(), &check, patience), cause: errNotSent}
@@ -262,7 +263,62 @@ type endedUnnoticed struct{ context.Context }
 
 func (endedUnnoticed) Err() error { return context.DeadlineExceeded }
 
-func TestRequestAfterARefusalHasWhatIsLeftOfTheAttempt(t *testing.T) {
+// A deniesAfterRefusal is a transport that refuses the nonce 0, and denies a check with any other. It
+// runs before each answer, and can fail the request. Nothing else does, however slow the machine is.
+type deniesAfterRefusal func(ctx context.Context, isResend bool) error
+
+func (delay deniesAfterRefusal) RoundTrip(r *http.Request) (*http.Response, error) {
+	isResend := r.Header.Get(nonceHeader) != "0"
+	if err := delay(r.Context(), isResend); err != nil {
+		return nil, err
+	}
+	status, body := 409, staleNonce(1000)
+	if isResend {
+		status, body = 429, denied
+	}
+	return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader(body))}, nil
+}
+
+func newAllowingClient(t *testing.T, timeout time.Duration, transport deniesAfterRefusal) *Client {
+	c := newClient(t, Config{OnUnavailable: Allow, Timeout: timeout}, startFakeNode(t).url)
+	c.nodes.all[0].pools.Load().lanes[checkLane].RegisterProtocol("http", transport)
+	return c
+}
+
+func TestCheckIsNotAdmittedIfAPauseLeavesNoTimeAfterARefusal(t *testing.T) {
+	const timeout = 10 * time.Millisecond
+	c := newAllowingClient(t, timeout, func(context.Context, bool) error {
+		time.Sleep(timeout + noticedLate)
+		return nil
+	})
+	decision, err := c.Check(context.Background(), withID)
+	if decision.Admitted {
+		t.Errorf("got %+v", decision)
+	}
+	wantUnavailable(t, err, errOverloaded, false)
+}
+
+func TestResendAfterARefusalMayOutlastTheFirstRequestsTime(t *testing.T) {
+	const timeout, leftAtRefusal = time.Hour, 50 * time.Millisecond
+	c := newAllowingClient(t, timeout, func(ctx context.Context, isResend bool) error {
+		if isResend {
+			sleep(ctx, leftAtRefusal+2*fairTime)
+			return ctx.Err()
+		}
+		return nil
+	})
+	check := call{operation: OperationCheck, path: checkPath, body: []byte("{}"), repeatable: true, nonce: new(callNonce)}
+	// The first request has half of the timeout, and its round trip has taken nearly all of that.
+	start := time.Now().Add(leftAtRefusal - timeout/2)
+	end := start.Add(timeout)
+	tried := attempts{client: c, call: check, cause: errNotSent}
+	tried.schedule = schedule{start: start, waitEnd: start, ownEnd: end, end: end, repeatable: true}
+	if a := tried.try(context.Background(), c.nodes.all[0], start); a == nil || a.Status != 429 {
+		t.Errorf("got %+v, because of %v", a, tried.cause)
+	}
+}
+
+func TestRequestAfterARefusalAnnouncesTheAttemptsTimeAnew(t *testing.T) {
 	var wait time.Duration
 	check := call{operation: OperationCheck, repeatable: true, wait: 10 * time.Second}
 	check.withWait = func(left time.Duration) (string, []byte) { wait = left; return checkPath, nil }
@@ -270,7 +326,8 @@ func TestRequestAfterARefusalHasWhatIsLeftOfTheAttempt(t *testing.T) {
 	start := tried.schedule.start
 	for _, c := range []struct{ refusedAfter, wait, announced time.Duration }{
 		{4 * time.Second, 6 * time.Second, 1950 * time.Millisecond},
-		{11 * time.Second, 0, 950 * time.Millisecond},
+		{11 * time.Second, 0, 1950 * time.Millisecond},
+		{13 * time.Second, 0, 950 * time.Millisecond}, // The call ends first.
 	} {
 		now := start.Add(c.refusedAfter)
 		if announced := tried.outgoing(start, now).answerBy.Sub(now); wait != c.wait || announced != c.announced {

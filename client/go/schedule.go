@@ -57,10 +57,17 @@ func (s *schedule) patience(now, end time.Time) time.Duration {
 	return patience
 }
 
+// requestPatience returns how long a request may take that is sent now, in an attempt that began at
+// start. It gets the attempt's time anew, except for the wait, because a refused nonce costs a round trip.
+func (s *schedule) requestPatience(start, now, end time.Time) time.Duration {
+	besidesWait := s.patience(start, end) - s.waitLeft(start)
+	return min(end.Sub(now), s.waitLeft(now)+besidesWait)
+}
+
 // answerBy returns by when a node should answer a check whose attempt began at start, or zero if it
 // does so anyway. It ignores the caller's deadline, with which a caller could make a policy fail open.
 func (s *schedule) answerBy(start, now time.Time) time.Time {
-	patience := s.patience(start, s.ownEnd) - now.Sub(start) - s.waitLeft(now) // The node adds the wait itself.
+	patience := s.requestPatience(start, now, s.ownEnd) - s.waitLeft(now) // The node adds the wait itself.
 	announced := patience - min(returnTripMax, patience/10)
 	if announced >= nodeTimeout {
 		return time.Time{}
