@@ -55,7 +55,7 @@ class Script:
     def nonces(self) -> list[int | None]:
         return [send.nonce for send in self.sent]
 
-    def take(self, steps: Steps[T], *answers: Answer) -> T:
+    def take(self, steps: Steps[T], *answers: Answer, otherwise: Answer | None = None) -> T:
         self.sent, left = [], list(answers)
         event: Event = None
         while True:
@@ -68,7 +68,7 @@ class Script:
             event, self.last_step = Served(0), step
             if isinstance(step, Send):
                 self.sent.append(step)
-                event = left.pop(0)(step)
+                event = otherwise(step) if otherwise and not left else left.pop(0)(step)
             elif isinstance(step, Pause):
                 self.pauses.append(step.seconds)
                 self.now += step.seconds
@@ -204,13 +204,24 @@ def test_nonce_is_fixed_once_it_may_have_been_charged(
     assert script.nonces == [first, second]
 
 
+def test_only_node_that_answers_is_distant_and_denies_a_refused_check(script: Script) -> None:
+    def distant(send: Send) -> Event:
+        if send.timeout < 0.2 or send.node != script.sent[0].node:
+            return script.stay_silent(send)
+        return (script.reply(429, DENIED, after=0.2) if send.nonce else script.refuse(N, after=0.2))(send)
+
+    steps = check(script.nodes, Warnings(), SlowChecks(), BODY, "allow", 0.7)
+    decision = script.take(steps, otherwise=distant)
+    assert (decision.admitted, decision.is_unavailable) == (False, False)
+
+
 @each_kind
-def test_refused_request_is_sent_again_to_the_same_node_in_the_time_that_is_left(script: Script, kind: str) -> None:
+def test_refused_request_is_sent_again_to_the_same_node_with_its_time_anew(script: Script, kind: str) -> None:
     answers = [script.refuse(N, after=1), script.refuse(N + 70_000, after=2), script.reply(body=HELD)]
     assert script.take(script.start(kind), *answers)
     first, _, last = script.sent
     assert script.nonces == [0, N, N + 70_000]
-    assert (last.node, last.timeout) == (first.node, first.timeout - 3)
+    assert (last.node, last.timeout) == (first.node, first.timeout - (3 if first.wait else 0))
     wait = {"wait": "0h0m17s0ms"} if first.wait else {}
     assert json.loads(last.content) == {**json.loads(first.content), **wait}
     assert not script.pauses
@@ -218,7 +229,7 @@ def test_refused_request_is_sent_again_to_the_same_node_in_the_time_that_is_left
 
 def test_check_that_was_handed_back_can_be_refused(script: Script) -> None:
     script.take(script.check(), lambda _: HandedBack(5, is_slow=False), script.refuse(N, after=1), script.reply())
-    assert (script.nonces, script.sent[-1].timeout) == ([0, 0, N], 4)
+    assert (script.nonces, script.sent[-1].timeout) == ([0, 0, N], 10)
 
 
 @pytest.mark.parametrize("current", [N, N + 59_999])
@@ -254,6 +265,12 @@ def test_refusals_that_use_up_the_time_have_no_effect_and_blame_no_node(script: 
     assert (raised.value.may_have_happened, raised.value.code) == (False, None)
     assert len({send.node for send in script.sent}) == 3
     assert not script.nodes._failed_at
+
+
+@pytest.mark.parametrize("wait", [0, 20])
+def test_resends_end_with_the_call(script: Script, wait: int) -> None:
+    script.take(script.check(wait), *[script.refuse(N, after=9)] * (5 if wait else 3), script.reply())
+    assert script.sent[-1].at + script.sent[-1].timeout == wait + 30
 
 
 @each_kind

@@ -102,6 +102,8 @@ export class Call {
   /** When the current request began to wait for a connection, and when it got one. */
   #queuedAt = 0;
   #sentAt: number | undefined;
+  /** When the current request's time runs out. */
+  #requestEnd = 0;
   /** See `Message.answerBy`. Of the current request. */
   #answerBy: number | undefined;
   /** Counts from the first attempt that may take effect. Only a check or report that is repeatable has it. */
@@ -145,7 +147,7 @@ export class Call {
       if (isReply(outcome) && outcome.status === 401 && (await this.#hasNewCredentials(authorization, tls))) continue;
       if (showsWorkingCluster(outcome)) this.#cluster.outage.end();
       if (isReply(outcome) && (isAnswer(outcome) || this.#refusesWait(outcome))) return this.#accept(node, outcome);
-      this.#wasCrowdedOut ||= this.#isCrowdedOut(node, outcome, now);
+      this.#wasCrowdedOut ||= this.#isCrowdedOut(node, outcome);
       this.#recordFailure(node, outcome, now);
       if (isReply(outcome) && hasFailedOpen(outcome) && !this.#wasCrowdedOut) {
         if (!this.#mayStillGetDecision()) return outcome;
@@ -287,9 +289,12 @@ export class Call {
     return this.#request(node, this.#attemptMs(now), now);
   }
 
-  /** A refusal has changed nothing and is not the node's fault, so the attempt goes on while it has time. */
+  /**
+   * A refusal has changed nothing and is not the node's fault, so the attempt gets its time anew. The rest of it may be
+   * less than a round trip, and a check that the cluster denies would then fail open.
+   */
   async #resendWhileRefused(node: Node, nonce: CallNonce, first: Outcome, startedAt: number): Promise<Outcome> {
-    const end = startedAt + this.#attemptMs(startedAt);
+    const besidesWaitMs = this.#attemptMs(startedAt) - this.#waitLeftMs(startedAt);
     let outcome = first;
     for (;;) {
       this.#cluster.nonce.learn(outcome);
@@ -298,6 +303,9 @@ export class Call {
       nonce.refused(clusterTime, this.#failures.mayHaveHappened);
       this.#throwIfCancelled();
       const now = performance.now();
+      // Only a blocked event loop reads a refusal this late, and the node would have decided in time.
+      this.#wasCrowdedOut ||= now - this.#requestEnd >= LATE_MS;
+      const end = Math.min(this.#deadline, now + this.#waitLeftMs(now) + besidesWaitMs);
       if (nonce.isSpent || now >= end) {
         return { kind: "stale", reason: "no time was left to send the request again", mayHaveArrived: false };
       }
@@ -313,6 +321,7 @@ export class Call {
     const sender = isCombined ? node.combiner : node;
     const answerBy = this.#answerDeadline(leftMs, now);
     this.#answerBy = answerBy;
+    this.#requestEnd = now + leftMs;
     this.#queuedAt = now;
     this.#sentAt = undefined;
     const body = () => {
@@ -356,14 +365,12 @@ export class Call {
    * Whether an attempt has timed out during a flood, or in the client's queue while its node decided others or the event
    * loop was blocked, or was too late to be sent.
    */
-  #isCrowdedOut(node: Node, outcome: Outcome, startedAt: number): boolean {
+  #isCrowdedOut(node: Node, outcome: Outcome): boolean {
     const now = performance.now();
     const isDeciding = node.decidedAt > this.#startedAt;
     if (!isReply(outcome) && outcome.kind === "crowded") return isDeciding;
     if (!isReply(outcome) && outcome.kind === "late") return true;
-    const end = startedAt + this.#attemptMs(startedAt);
-    // Only a blocked event loop reads a refusal this late, and the node would have decided in time.
-    if (!isReply(outcome) && outcome.kind === "stale") return now - end >= LATE_MS;
+    const end = this.#requestEnd;
     const hasTimedOut = isReply(outcome)
       ? now >= (this.#answerBy ?? end)
       : outcome.kind === "interrupted" && now >= end;

@@ -169,20 +169,33 @@ test("refusals are resent to the same node, unseen by the hook", async (t) => {
   assert.deepEqual([new Set(requests.map(({ node }) => node)).size, results.length], [1, 1]);
 });
 
-test("resent check has what is left of its wait and of its attempt", async (t) => {
+for (const timeoutMs of [500, 700]) {
+  test(`distant cluster denies a refused check within a timeout of ${timeoutMs} ms`, async (t) => {
+    const distant = (response) => () => new Promise((resolve) => setTimeout(() => resolve(response), 200));
+    const responses = [refusal(N), ...Array(5).fill(denial(1))].map(distant);
+    const { client, clock, requests } = await cluster(t, responses, { timeoutMs, onUnavailable: "allow" });
+    const checking = client.check("a", ID);
+    while (requests.length === 0) await clock.advance(0);
+    await clock.advance(timeoutMs, 10);
+    const { value } = await clock.measure(checking);
+    assert.deepEqual([value.admitted, value.unavailable], [false, false]);
+  });
+}
+
+test("resent check has what is left of its wait, and the rest of its attempt's time anew", async (t) => {
   const { client, requests } = await cluster(t, [after(8000, refusal(N)), ADMITS, after(1000, refusal(N))]);
   await client.check("a", { waitMs: 20_000 });
   await client.check("a", ID);
   const sent = requests.map(({ body, headers }) => `${body.wait} ${headers["quorate-timeout"]}`);
-  assert.deepEqual(sent, ["0h20s0ms 2450ms", "0h12s0ms 2450ms", "undefined 2450ms", "undefined 1450ms"]);
+  assert.deepEqual(sent, ["0h20s0ms 2450ms", "0h12s0ms 2450ms", "undefined 2450ms", "undefined 2450ms"]);
 });
 
-test("refusal at the end of an attempt has no effect, and blames no node", async (t) => {
+test("refusals that use up the call's time have no effect, and blame no node", async (t) => {
   const responses = [after(2500, refusal(N)), after(2500, refusal(N))];
   const { client, clock, requests, probes } = await cluster(t, responses, { size: 2, onUnavailable: "allow" });
   const { error } = await client.check("a", ID);
   assert.deepEqual([error.mayHaveHappened, error.code], [false, undefined]);
-  assert.notEqual(requests[0].node, requests[1].node);
+  assert.equal(requests[0].node, requests[1].node);
   await clock.advance(1000);
   assert.deepEqual(probes, []);
 });
@@ -191,6 +204,11 @@ test("refusal that a blocked event loop reads too late does not fail open", asyn
   const { client } = await cluster(t, [after(6000, refusal(N))], { onUnavailable: "allow" });
   const { admitted, error } = await client.check("a", ID);
   assert.deepEqual([admitted, error.mayHaveHappened], [false, false]);
+});
+
+test("resend that a blocked event loop has left too little time does not fail open", async (t) => {
+  const { client, clock } = await cluster(t, [after(4990, refusal(N)), () => undefined], { onUnavailable: "allow" });
+  assert.equal((await clock.measure(client.check("a", ID))).value.admitted, false);
 });
 
 for (const nonce of [0, N]) {

@@ -366,10 +366,12 @@ def attempt(
     is_waiting: bool = False,
     is_alone: bool = False,
     attempts: Attempts | None = None,
+    deadline: float = math.inf,
 ) -> Steps[Reply | Failure]:
     """Sends a request to one node. An answer from which another node's may differ is a failure.
 
-    Raises `Unavailable` if a check that was handed back gets no turn.
+    Raises `Unavailable` if a check that was handed back gets no turn. `deadline` is the end of the whole call in
+    `time.monotonic`, which limits the time that a refusal adds.
     """
     url = node.url + request.path
     send = Send(
@@ -401,7 +403,7 @@ def attempt(
         if (current := nonce_in_refusal(event.status, event.body)) is None:
             break
         nodes.nonce.note_refusal(current, now())
-        following = _after_refusal(request, event, current, attempts)
+        following = _after_refusal(request, event, current, attempts, timeout - request.wait, deadline)
         if not isinstance(following, Send):
             return following
         send = following
@@ -423,7 +425,9 @@ def attempt(
     return event
 
 
-def _after_refusal(request: Request, refusal: Reply, current: int, attempts: Attempts) -> Send | Reply | Failure:
+def _after_refusal(
+    request: Request, refusal: Reply, current: int, attempts: Attempts, besides_wait: float, deadline: float
+) -> Send | Reply | Failure:
     """Returns what to send to the node that has refused a nonce, or how the attempt ends."""
     if attempts.is_refund:
         return refusal
@@ -441,6 +445,10 @@ def _after_refusal(request: Request, refusal: Reply, current: int, attempts: Att
         return Failure(reason, may_have_arrived=False, code=STALE_NONCE, stalled=-left)
     if send.wait > 0:
         request = request.with_wait(max(send.wait - spent, WAIT_MIN))
+    # What is left may be less than a round trip, and a check that the cluster denies would then fail open.
+    anew = min(request.wait + besides_wait, deadline - time.monotonic())
+    # A wait for a turn can outlast the deadline, and must not cost the request its own time.
+    left = max(left, anew)
     return replace(
         send,
         content=request.content,
@@ -492,7 +500,9 @@ def call(
         patience = min(share + wait_left, left) if request.is_repeatable else left
         attempts.begin(request, nodes.nonce)
         try:
-            outcome = yield from attempt(nodes, node, sent, share, patience, wait > 0, has_timed_out, attempts)
+            outcome = yield from attempt(
+                nodes, node, sent, share, patience, wait > 0, has_timed_out, attempts, deadline
+            )
         except Unavailable as error:
             reasons[str(error)], kind = None, type(error)
             break

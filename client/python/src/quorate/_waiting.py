@@ -98,8 +98,17 @@ class Wait:
             sent_at = time.monotonic()
             attempts.begin(sent, self._nodes.nonce)
             self._on_send(attempts)
+            deadline = end + self._timeout
             outcome = yield from attempt(
-                self._nodes, node, sent, share, patience, is_waiting=True, is_alone=True, attempts=attempts
+                self._nodes,
+                node,
+                sent,
+                share,
+                patience,
+                is_waiting=True,
+                is_alone=True,
+                attempts=attempts,
+                deadline=deadline,
             )
             late_attempts += time.monotonic() >= end
             if isinstance(outcome, Reply):
