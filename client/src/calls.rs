@@ -32,6 +32,8 @@ const ROUNDING: Duration = Duration::from_millis(2);
 const ID_KEPT: Duration = Duration::from_secs(55);
 /// A call that waits for quota leaves a silent node in time to ask another one while its nonce is valid.
 const WAITING_ATTEMPT_MAX: Duration = Duration::from_secs(45);
+/// A process that reads a response so long after its timeout was paused, which must not make a call fail open.
+const PAUSED_MIN: Duration = Duration::from_millis(50);
 const KNOWN_OUTAGE: &str = "the cluster has an outage";
 const FLOODED: &str = "this process has too many calls in flight to tell whether the cluster is unavailable";
 
@@ -261,7 +263,7 @@ impl<'a> Attempts<'a> {
                     let left = left();
                     // A node that began the whole wait again would outlast the call, and so count as unavailable.
                     let wait = left.saturating_sub(within);
-                    self.attempt(node, wait, patience_for(call, left, wait)).await?
+                    self.attempt(node, wait, patience_for(call, left, wait), end).await?
                 }
                 Err(failure) => failure,
             };
@@ -299,7 +301,7 @@ impl<'a> Attempts<'a> {
         let start = Instant::now();
         for node in nodes {
             let wait = if self.call.waits_for_quota() { wait.saturating_sub(start.elapsed()) } else { wait };
-            let failure = self.attempt(node, wait, within + wait).await?;
+            let failure = self.attempt(node, wait, within + wait, Instant::now() + 2 * within + wait).await?;
             self.unanswered.note(failure);
             // The next node would begin the whole wait again. The caller knows how much of it is left.
             if self.unanswered.may_have_happened && !(self.call.is_repeatable && wait.is_zero()) {
@@ -334,7 +336,15 @@ impl<'a> Attempts<'a> {
     }
 
     /// Sends the call to one node. It continues with a failure after which another attempt may help.
-    async fn attempt(&mut self, node: Node, wait: Duration, patience: Duration) -> ControlFlow<Ending, Failure> {
+    ///
+    /// If the node refuses the nonce, the next request gets the same `patience` again, but no time after `last`.
+    async fn attempt(
+        &mut self,
+        node: Node,
+        mut wait: Duration,
+        patience: Duration,
+        last: Instant,
+    ) -> ControlFlow<Ending, Failure> {
         if self.call.has_short_lived_id() && !self.unanswered.may_have_happened {
             self.send_by = Some(Deadline::now().after(ID_KEPT));
         } else if self.send_by.is_some_and(Deadline::has_passed) {
@@ -345,8 +355,8 @@ impl<'a> Attempts<'a> {
             return Break(Ok(None));
         }
         let transport = &self.caller.transport;
-        let start = Instant::now();
-        let end = start + patience;
+        let mut start = Instant::now();
+        let mut end = start + patience;
         let identity = match transport.identities.current(end).await {
             Ok(identity) => identity,
             Err(reason) => return self.without_credentials(reason, end),
@@ -356,9 +366,8 @@ impl<'a> Attempts<'a> {
             NonceUse::Latest => Some(self.fixed_nonce().unwrap_or_else(|| self.caller.nonce.get())),
             NonceUse::Inherited(nonce) => Some(nonce),
         };
-        let mut sent = start;
+        let besides_wait = patience.saturating_sub(wait);
         let result = loop {
-            let wait = wait.saturating_sub(sent - start);
             let call = self.call.with_wait(wait);
             let may_combine = self.caller.combines && !self.has_timed_out && self.call.is_prompt();
             let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
@@ -368,7 +377,7 @@ impl<'a> Attempts<'a> {
                 node,
                 call: &call,
                 identity: &identity,
-                start: sent,
+                start,
                 end,
                 wait,
                 send_by,
@@ -379,20 +388,23 @@ impl<'a> Attempts<'a> {
             let result = transport.attempt(attempt).await;
             (awaited.prober, self.progress.may_be_sent) = (None, false);
             let Some(current) = result.as_ref().ok().and_then(|answer| self.learn_nonce(answer)) else { break result };
-            sent = Instant::now();
+            let now = Instant::now();
             match self.fixed_nonce() {
                 Some(fixed) if !nonce::is_valid(fixed, current) => {
                     self.unanswered.note(Failure::TooLate);
                     return Break(Ok(None));
                 }
-                // Only a pause of this process lets it read a response so late, and that must not fail open.
-                _ if sent >= end => return Continue(Failure::TooLate),
+                _ if now >= last.max(end + PAUSED_MIN) => return Continue(Failure::TooLate),
+                _ if now >= last => return Continue(Failure::NotSent("no time was left for a new nonce".to_owned())),
                 fixed => self.nonce = fixed.or(Some(current)),
             }
+            wait = wait.saturating_sub(now - start);
+            start = now;
+            end = last.min(now + wait + besides_wait);
         };
         self.note_sign(&result);
         // The announced time does not include the wait.
-        let patience = patience.saturating_sub(wait);
+        let patience = (end - start).saturating_sub(wait);
         match result {
             Ok(answer) => Break(Ok(Some(Answer { is_repeated: self.unanswered.may_have_happened, ..answer }))),
             Err(Failure::FailedOpen(_)) if lacked_time(start, patience) && self.caller.flood.has_affected(start) => {

@@ -54,6 +54,8 @@ class Run:
         self._client: Json = {}
         self._counted = 0
         """How many exchanges the `sent` steps have covered."""
+        self._with_nonce_from: int | None = None
+        """The first exchange after a `nonce` step, if the nodes have nonces."""
         self._unmet: list[str] = []
         """What the current step still waits for. It explains a case that runs out of time."""
         self._started: dict[str, asyncio.Future[Json]] = {}
@@ -77,6 +79,7 @@ class Run:
             try:
                 kind, self._unmet = next(iter(step)), []
                 await (self._step_call if kind in DEFAULTS else getattr(self, f"_step_{kind}"))(step)
+                self._require_nonce()
             except BaseException as error:
                 for difference in self._unmet:
                     error.add_note(difference)
@@ -137,6 +140,19 @@ class Run:
         # While the relay holds a request back, the others in it have no answers either.
         if not step.get("background") and not self._relay.is_holding:
             await self._verify_others()
+
+    async def _step_nonce(self, _: Json) -> None:
+        decided = {"admitted": True, "unavailable": False}
+        await self._repeat_until({"check": {"hits": 0, "exactlyOnce": True}, "repeatUntil": decided})
+        self._counted = len(self._relay.exchanges)
+        if any(exchange.stale for exchange in self._relay.exchanges):
+            self._with_nonce_from = self._counted
+
+    def _require_nonce(self) -> None:
+        if self._with_nonce_from is not None and any(
+            exchange.nonce == "0" for exchange in self._relay.exchanges[self._with_nonce_from :]
+        ):
+            raise Disturbed("the client's nonce became too old")
 
     async def _step_await(self, step: Json) -> None:
         self._conclude(step, step["await"], await self._started[step["await"]])

@@ -44,7 +44,7 @@ async fn checks_that_are_delayed_before_they_are_written_are_neither_sent_nor_ad
     let node = client.caller.transport.nodes.next(false).await.unwrap().node;
     let attempt = async || {
         let mut attempts = Attempts::new(&client.caller, &call, "");
-        let failure = attempts.attempt(node, Duration::ZERO, Duration::from_secs(40)).await;
+        let failure = attempts.attempt(node, Duration::ZERO, Duration::from_secs(40), Instant::now()).await;
         attempts.unanswered.note(failure.continue_value().unwrap());
         assert!(attempts.unanswered.is_own_overload && !attempts.unanswered.may_have_happened);
     };

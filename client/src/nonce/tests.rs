@@ -13,11 +13,19 @@ enum Reply {
     Fail,
 }
 
+/// How long a request of the client `slow` takes: more than a quarter of the deadline, and less than half.
+const SLOW: Duration = Duration::from_secs(15);
+
 /// A client of a node that gives these replies and then fails, and the nonce of each request.
 async fn node(builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mutex<Vec<Option<u64>>>>) {
     let (replies, sent) = (Arc::<[Reply]>::from(replies), Arc::new(Mutex::new(Vec::new())));
     let noted = Arc::clone(&sent);
-    let respond = async move |headers: HeaderMap| {
+    let respond = async move |headers: HeaderMap, body: String| {
+        if body.contains("slow") {
+            tokio::time::pause();
+            tokio::time::advance(SLOW).await;
+            tokio::time::resume();
+        }
         if headers.contains_key("quorate-probe") {
             return StatusCode::SERVICE_UNAVAILABLE.into_response();
         }
@@ -60,6 +68,13 @@ async fn calls_with_an_id_send_the_latest_nonce_while_it_is_fresh() {
         client.check(once()).await.unwrap();
         assert_eq!(*sent.lock(), [Some(0), Some(500), Some(700), None, Some(700), Some(0), Some(200), Some(200)]);
     }
+}
+
+#[tokio::test]
+async fn request_after_a_refusal_has_as_much_time_as_the_first() {
+    let (client, sent) = node(Client::builder(), &[Reply::Refuse(500), Reply::Admit(1)]).await;
+    assert!(client.check(Check::client("slow").exactly_once()).await.unwrap().admitted);
+    assert_eq!(*sent.lock(), [Some(0), Some(500)]);
 }
 
 #[tokio::test]

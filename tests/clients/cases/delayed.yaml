@@ -13,10 +13,10 @@ cases:
   client: &two {nodes: [follower-1, leader], timeoutMs: 10000}
   steps:
   - &learn {check: {exactlyOnce: true}, expect: {remaining: 9}}
+  - sent:
   - relay: {first: follower-1}
   - relay: {freeze: follower-1}
   - {check: {exactlyOnce: true}, expect: {admitted: true, remaining: 8}}
-  - sent:
   - pause: 62000
   - relay: {thaw: follower-1}
   - until: {staleNonces: 1}
@@ -26,10 +26,10 @@ cases:
   client: *two
   steps:
   - *learn
+  - sent:
   - relay: {first: follower-1}
   - relay: {freeze: follower-1}
   - {report: {hits: 1}, expect: {remaining: 8}}
-  - sent:
   - pause: 62000
   - relay: {thaw: follower-1}
   - until: {staleNonces: 1}
@@ -39,11 +39,11 @@ cases:
   client: *two
   steps:
   - *learn
+  - sent:
   - relay: {first: follower-1}
   - relay: {freeze: follower-1}
   - {reserve: {hits: 5}, as: reservation, expect: {admitted: true, remaining: 4}}
   - {settle: {reservation: $reservation.n, hits: 1}}
-  - sent:
   - pause: 62000
   - relay: {thaw: follower-1}
   - until: {staleNonces: 1}

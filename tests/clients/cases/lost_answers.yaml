@@ -47,6 +47,7 @@ cases:
   how: [combined]
   othersMayFail: true
   steps:
+  - nonce:
   - relay: {lose: 1}
   - together:
     - {check: {descriptors: [{client_id: $key-a}], id: $key}, expect: {admitted: true, remaining: 9}}

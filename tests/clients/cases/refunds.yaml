@@ -5,12 +5,23 @@ cases:
 - name: a reservation that a frozen node grants late is refunded
   client: {onUnavailable: allow, timeoutMs: 2000}
   steps:
+  - nonce:
   - relay: {freeze: leader}
   - {reserve: {hits: 6}, expect: {admitted: true, unavailable: true}, repeatUntil: {wasSent: true}}
   - pause: 3000
   - relay: {thaw: leader}
   - until: {settlements: 1}
   - {check: {hits: 0}, repeatUntil: {remaining: 10}}
+
+- name: a reservation without a nonce is not granted late
+  client: {timeoutMs: 2000}
+  steps:
+  - relay: {freeze: leader}
+  - {reserve: {hits: 6}, repeatUntil: {error: {kind: unavailable, mayHaveHappened: true}}}
+  - relay: {thaw: leader}
+  - until: {staleNonces: 2}
+  - {check: {hits: 0}, repeatUntil: {remaining: 10}}
+  - sent: {nonces: 0, settlements: 0}
 
 - name: a reservation that has failed is refunded with its costs after an outage
   client: {timeoutMs: 2000}
