@@ -22,7 +22,7 @@ pub enum Network {
 pub struct Proxy {
     pub url: String,
     network: watch::Sender<Network>,
-    /// Responses of the node, including those that were lost.
+    /// Responses of the node, including those that were lost. A refusal for a nonce is neither counted nor lost.
     answers: Arc<AtomicUsize>,
 }
 
@@ -73,8 +73,11 @@ async fn relay(
             }
             length = server.read(&mut response) => {
                 let length = length.ok().filter(|length| *length > 0)?;
-                answers.fetch_add(1, Ordering::SeqCst);
-                if *network.wait_for(|network| *network != Network::IsSilent).await.ok()? == Network::LosesAnswers {
+                // A client follows it with the request that the test is about.
+                let gives_nonce = String::from_utf8_lossy(&response[..length]).contains("stale_nonce");
+                answers.fetch_add(usize::from(!gives_nonce), Ordering::SeqCst);
+                let state = *network.wait_for(|network| *network != Network::IsSilent).await.ok()?;
+                if state == Network::LosesAnswers && !gives_nonce {
                     return None;
                 }
                 client.write_all(&response[..length]).await.ok()?;
