@@ -19,7 +19,7 @@ FRESH_SECONDS = 10.0
 """How long new calls use a nonce. The rest of its minute is for their waits and repetitions."""
 VALID_MS = 60_000
 NONCE_END = 1 << 53
-"""Nodes accept only lower numbers."""
+"""Lower numbers are exact in JSON, so a higher one is not from a node."""
 DIGITS = re.compile(r"[0-9]{1,16}")
 
 
