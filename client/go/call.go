@@ -61,8 +61,9 @@ type attempts struct {
 	isClusterFull   bool    // by the latest answer
 	failedNodes     []*node // those that have failed by themselves, not by a timeout
 	hasTimedOut     bool    // an attempt has used up its time
-	wasCrowdedOut   bool    // an attempt was too late, or has timed out in the queue of a node that decided others
-	hasNonceExpired bool    // its nonce is fixed, and the cluster does not accept it
+	wasCrowdedOut   bool    // an attempt has timed out in the queue of a node that decided others
+	wasPaused       bool    // this process was too late to send a request
+	wasRetryRefused bool    // its nonce is fixed, and the cluster does not accept it
 
 	failedOpen        *answer // the latest answer in which the policies have failed open
 	hasFailedOpenLate bool    // it came at the announced time, so a new leader may be about to decide
@@ -81,7 +82,7 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 			t.idExpiry = newIDExpiry(now, c.wallTime)
 		} else if t.idExpiry.hasPassed() {
 			if t.idExpiry.wasSuspended() {
-				t.cause, t.wasCrowdedOut = errTooLate, true
+				t.cause, t.wasPaused = errTooLate, true
 			}
 			break
 		}
@@ -129,13 +130,14 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 		if !t.isNonceRefused(a) {
 			return a
 		}
-		if !t.renewNonce(a) {
-			t.cause, t.hasNonceExpired = errTooLate, true
+		if t.hasFixedNonce() {
+			t.cause, t.wasRetryRefused = errRetryRefused, true
 			return nil
 		}
+		t.call.nonce.value, _ = a.refusalNonce()
 		now = time.Now()
 		// A pause of this process has taken the time for the resend, which says nothing about the cluster.
-		t.wasCrowdedOut = t.wasCrowdedOut || now.Sub(end) >= noticedLate
+		t.wasPaused = t.wasPaused || now.Sub(end) >= noticedLate
 		end = now.Add(t.schedule.requestPatience(start, now, t.schedule.end))
 		if ctx.Err() != nil || !now.Before(end) {
 			t.recordFailure(asUnavailable(n.failure(false, errStaleNonce)), nil, now)
@@ -173,7 +175,7 @@ func (t *attempts) ask(ctx context.Context, n *node, out outgoing, start, end ti
 
 	now := time.Now()
 	if errors.Is(err, errTooLate) {
-		t.wasCrowdedOut = true
+		t.wasPaused = true
 		t.recordFailure(asUnavailable(err), nil, now)
 		return nil
 	}
@@ -210,6 +212,7 @@ func (t *attempts) outgoing(start, now time.Time) outgoing {
 	out := outgoing{path: t.call.path, body: t.call.body, lane: t.call.lane}
 	if t.call.nonce != nil {
 		out.hasNonce, out.nonce = true, t.call.nonce.value
+		out.isRetry = out.nonce != 0 && t.hasFixedNonce()
 	}
 	if t.idExpiry != nil {
 		out.isTooLate = t.idExpiry.hasPassed
@@ -238,7 +241,8 @@ func (t *attempts) send(ctx context.Context, n *node, out outgoing, end time.Tim
 		return n.sendSingly(ctx, out)
 	}
 	// After a timeout a check goes singly, so that the node gets this check's own announced time.
-	if !t.hasTimedOut {
+	// So does a retry, because nodes refuse its mark on combined checks.
+	if !t.hasTimedOut && !out.isRetry {
 		a, err := n.combine(ctx, out)
 		if err != nil || !a.Resend {
 			return a, err
@@ -275,7 +279,7 @@ func (t *attempts) recordFailure(failure *UnavailableError, a *answer, now time.
 // mayContinue reports whether another attempt is safe, and has a chance of a better answer.
 func (t *attempts) mayContinue() bool {
 	switch {
-	case t.hasNonceExpired, t.isClusterFull && t.failsOpen():
+	case t.wasRetryRefused, t.isClusterFull && t.failsOpen():
 		return false
 	case !t.call.repeatable && (t.mayHaveHappened || t.isClusterFull):
 		return false
@@ -290,12 +294,12 @@ func (t *attempts) failsOpen() bool {
 	return t.call.canFailOpen() && t.client.config.OnUnavailable == Allow
 }
 
-// isOwnOverload reports whether this client's other calls may be why the call has no decision. Then
-// only a known outage admits it. A flood does not explain a full cluster, or a node that fails open
-// without waiting.
+// isOwnOverload reports whether a pause of this process or its other calls may be why the call has no
+// decision. Then only a known outage admits it. A flood does not explain a full cluster, or a node
+// that fails open without waiting.
 func (t *attempts) isOwnOverload() bool {
 	isExplained := t.isClusterFull || t.failedOpen != nil && !t.hasFailedOpenLate
-	return t.wasCrowdedOut || t.call.canFailOpen() && !isExplained && t.client.flood.hasAffected(t.call.begunAt)
+	return t.wasPaused || t.wasCrowdedOut || t.call.canFailOpen() && !isExplained && t.client.flood.hasAffected(t.call.begunAt)
 }
 
 // unavailable returns the error of a call that has ended without an answer.
@@ -313,7 +317,9 @@ func (t *attempts) unavailable(ctx context.Context) error {
 	if wouldFailOpen && t.schedule.isUnfair(ctx, now) && !t.client.nodes.areAllIn(t.failedNodes) {
 		cause = fmt.Errorf("%w; %w", cause, errShortDeadline)
 	}
-	if t.isOwnOverload() || t.hasNonceExpired { // Neither shows an outage, so the client must not admit the call.
+	if t.wasPaused {
+		cause = fmt.Errorf("%w; %w", cause, errPaused)
+	} else if t.isOwnOverload() {
 		cause = fmt.Errorf("%w; %w", cause, errOverloaded)
 	}
 	return &UnavailableError{MayHaveHappened: t.mayHaveHappened, Err: t.client.withCode(cause, t.code)}

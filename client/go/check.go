@@ -157,7 +157,7 @@ func (c *Client) onUnavailable(domain string, err error) (Decision, error) {
 	case errors.Is(err, errShortDeadline):
 		c.warnings.warn(shortDeadline, details...)
 		return Decision{}, err
-	case errors.Is(err, errOverloaded):
+	case errors.Is(err, errOverloaded), errors.Is(err, errPaused), errors.Is(err, errRetryRefused): // None shows an outage.
 		c.warnings.warn(overloadedClient, details...)
 		return Decision{}, err
 	}

@@ -20,6 +20,8 @@ var (
 	errFailedOpen    = errors.New("the cluster has not decided")
 	errOutage        = errors.New("the cluster has not decided for several seconds, so the client does not wait for it")
 	errOverloaded    = errors.New("this process has too many calls in flight to tell whether the cluster is unavailable")
+	errPaused        = errors.New("this process was paused or delayed for too long to tell whether the cluster is unavailable")
+	errRetryRefused  = errors.New("the cluster has refused the nonce of a retry, and a newer one could charge the request twice")
 	errTooLate       = errors.New("the request was delayed for so long that sending it could charge it twice")
 	errStaleNonce    = errors.New("the node asked for the request again with a newer nonce, but no time was left")
 	errShortDeadline = errors.New("the deadline was too short to tell whether the cluster is unavailable")

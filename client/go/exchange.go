@@ -25,6 +25,7 @@ type outgoing struct {
 	isProbe  bool // it asks only whether the cluster decides
 	hasNonce bool // nonce is sent, even if it is 0
 	nonce    nonce
+	isRetry  bool      // a node that denies it withdraws its id, so that a delayed attempt is not charged
 	answerBy time.Time // announced to the node, unless it is zero
 
 	// onConnection, if set, runs once a connection is ready, and may still fill the body.
@@ -122,7 +123,11 @@ func (n *node) newRequest(ctx context.Context, out outgoing, now time.Time) (*ht
 		request.Header.Set("Quorate-Timeout", "3000ms")
 	}
 	if out.hasNonce {
-		request.Header.Set(nonceHeader, strconv.FormatUint(uint64(out.nonce), 10))
+		value := strconv.FormatUint(uint64(out.nonce), 10)
+		if out.isRetry {
+			value += ";retry"
+		}
+		request.Header.Set(nonceHeader, value)
 	}
 	if out.isProbe {
 		request.Header.Set("Quorate-Probe", "true")

@@ -35,6 +35,7 @@ func TestCheckAndReportAreNotRepeatedAfterTheirIDIsForgotten(t *testing.T) {
 		select {
 		case got := <-done:
 			wantUnavailable(t, got.err, errTooLate, true)
+			wantUnavailable(t, got.err, errPaused, true)
 		case <-fake.requests:
 			t.Error("it was repeated after a minute")
 		}
@@ -60,7 +61,7 @@ func TestRepetitionThatIsDelayedUntilItsIDIsForgottenIsNeitherSentNorAdmitted(t 
 		receive(t, fake.requests).hangUp()
 		select {
 		case got := <-result:
-			if got.Admitted || !errors.Is(got.err, errTooLate) {
+			if got.Admitted || !errors.Is(got.err, errTooLate) || !errors.Is(got.err, errPaused) {
 				t.Errorf("got %+v", got)
 			}
 		case <-fake.requests:

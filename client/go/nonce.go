@@ -15,14 +15,9 @@ type nonce uint64
 
 const (
 	nonceHeader   = "Quorate-Nonce"
-	nonceBits     = 53 // JSON numbers of this size are exact
-	nonceValidMs  = 60_000
+	nonceBits     = 53               // JSON numbers of this size are exact
 	nonceFreshFor = 10 * time.Second // so that a call has most of the minute for its attempts
 )
-
-func (n nonce) isValidAt(clusterTime nonce) bool {
-	return n <= clusterTime && clusterTime < n+nonceValidMs
-}
 
 // A nonceMemory has the nonce that a client gives to its calls.
 type nonceMemory struct {
@@ -114,15 +109,4 @@ func (t *attempts) isNonceRefused(a *answer) bool {
 	}
 	_, isRefusal := a.refusalNonce()
 	return isRefusal
-}
-
-// renewNonce reports whether the call may be sent again after this refusal.
-func (t *attempts) renewNonce(refusal *answer) bool {
-	clusterTime, _ := refusal.refusalNonce()
-	if t.hasFixedNonce() {
-		// A valid nonce is refused if the call was combined with one that has a lower nonce.
-		return t.call.nonce.value.isValidAt(clusterTime)
-	}
-	t.call.nonce.value = clusterTime
-	return true
 }

@@ -174,8 +174,8 @@ func TestNonceIsFixedOnceItMayHaveTakenEffect(t *testing.T) {
 		fail  func(*fakeRequest)
 		want  string
 	}{
-		"no answer":     {1000, (*fakeRequest).hangUp, "1000"},
-		"without nonce": {0, (*fakeRequest).hangUp, "2000"},
+		"no answer":     {1000, (*fakeRequest).hangUp, "1000;retry"},
+		"without nonce": {0, (*fakeRequest).hangUp, "2000;retry"},
 		"declined":      {1000, func(r *fakeRequest) { r.reply(503, `{"code":"not_ready"}`) }, "2000"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -190,36 +190,63 @@ func TestNonceIsFixedOnceItMayHaveTakenEffect(t *testing.T) {
 	}
 }
 
-func TestRefusedFixedNonceIsSentAgainOnlyWithinItsMinute(t *testing.T) {
-	for clusterTime, isValid := range map[int]bool{999: false, 1000: true, 60_999: true, 61_000: false} {
+func TestRetryWithoutANonceIsNotMarked(t *testing.T) {
+	fake, c := startWithNonce(t, Config{}, 0)
+	done := startRequest(context.Background(), c, withID)
+	expectNonce(t, fake, "0").hangUp()
+	expectNonce(t, fake, "0").refuse(1000)
+	expectNonce(t, fake, "1000;retry").admit()
+	wantAdmitted(t, done)
+}
+
+func TestRetryIsNotCombined(t *testing.T) {
+	c := startCombining(t, 0)
+	c.stopTimer()
+	retried := c.collectRequest(withID, 1000)
+	c.flush()
+	expectNonce(t, c.fake, "1000").hangUp()
+	// The node is still busy, so a check would join a batch, whose header is never marked.
+	expectNonce(t, c.fake, "1000;retry").admit()
+	wantAdmitted(t, retried)
+}
+
+func TestRefusalOfAFixedNonceEndsTheCallWithoutFailingOpen(t *testing.T) {
+	for _, clusterTime := range []int{999, 1000, 61_000} {
 		fake, c := startWithNonce(t, Config{OnUnavailable: Allow}, 1000)
 		done := startRequest(context.Background(), c, withID)
 		expectNonce(t, fake, "1000").hangUp()
-		expectNonce(t, fake, "1000").refuse(clusterTime)
-		if isValid {
-			expectNonce(t, fake, "1000").admit()
-			wantAdmitted(t, done)
-		} else {
-			wantUnavailable(t, receive(t, done).err, errTooLate, true)
+		expectNonce(t, fake, "1000;retry").refuse(clusterTime)
+		got := receive(t, done)
+		wantUnavailable(t, got.err, errRetryRefused, true)
+		if got.Admitted || errors.Is(got.err, errOverloaded) {
+			t.Errorf("at %d: got %+v", clusterTime, got)
 		}
 	}
 }
 
-func TestAdmissionByAPolicyStandsUnlessARefusalLeadsToADecision(t *testing.T) {
-	for clusterTime, wantOpen := range map[int]bool{2000: false, 61_000: true} {
-		first, second := startFakeNode(t), startFakeNode(t)
-		c := newClient(t, Config{}, first.url, second.url)
-		c.nodes.leader = c.nodes.all[0]
-		giveNonce(c, 1000)
-		done := startRequest(context.Background(), c, withID)
-		expectNonce(t, first, "1000").reply(200, failedOpen)
-		expectNonce(t, second, "1000").refuse(clusterTime)
-		if !wantOpen {
-			expectNonce(t, second, "1000").reply(429, denied)
-		}
-		if got := receive(t, done); got.err != nil || got.Admitted != wantOpen || got.Unavailable != wantOpen {
-			t.Errorf("at %d: got %+v", clusterTime, got)
-		}
+func TestAdmissionByAPolicyStandsIfTheRetryIsRefused(t *testing.T) {
+	first, second := startFakeNode(t), startFakeNode(t)
+	c := newClient(t, Config{}, first.url, second.url)
+	c.nodes.leader = c.nodes.all[0]
+	giveNonce(c, 1000)
+	done := startRequest(context.Background(), c, withID)
+	expectNonce(t, first, "1000").reply(200, failedOpen)
+	expectNonce(t, second, "1000;retry").refuse(2000)
+	if got := receive(t, done); got.err != nil || !got.Admitted || !got.Unavailable {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAdmissionByAPolicyYieldsToADecisionAfterARefusal(t *testing.T) {
+	first, second := startFakeNode(t), startFakeNode(t)
+	c := newClient(t, Config{}, first.url, second.url)
+	c.nodes.leader = c.nodes.all[0]
+	done := startRequest(context.Background(), c, withID)
+	expectNonce(t, first, "0").reply(200, failedOpen)
+	expectNonce(t, second, "0").refuse(2000)
+	expectNonce(t, second, "2000;retry").reply(429, denied)
+	if got := receive(t, done); got.err != nil || got.Admitted || got.Unavailable {
+		t.Errorf("got %+v", got)
 	}
 }
 
@@ -292,10 +319,10 @@ func TestCheckIsNotAdmittedIfAPauseLeavesNoTimeAfterARefusal(t *testing.T) {
 		return nil
 	})
 	decision, err := c.Check(context.Background(), withID)
-	if decision.Admitted {
-		t.Errorf("got %+v", decision)
+	if decision.Admitted || errors.Is(err, errOverloaded) {
+		t.Errorf("got %+v, %v", decision, err)
 	}
-	wantUnavailable(t, err, errOverloaded, false)
+	wantUnavailable(t, err, errPaused, false)
 }
 
 func TestResendAfterARefusalMayOutlastTheFirstRequestsTime(t *testing.T) {
@@ -337,7 +364,7 @@ func TestRequestAfterARefusalAnnouncesTheAttemptsTimeAnew(t *testing.T) {
 }
 
 func TestRefundKeepsTheLastNonceAndEndsWithARefusal(t *testing.T) {
-	for _, last := range []nonce{0, 1000} {
+	for last, want := range map[nonce]string{0: "0", 1000: "1000;retry"} {
 		fake, log := startFakeNode(t), new(testLog)
 		c, done := newClientWith(t, Config{}, Options{Logger: log.logger()}, fake.url), make(chan error)
 		giveNonce(c, last)
@@ -352,8 +379,8 @@ func TestRefundKeepsTheLastNonceAndEndsWithARefusal(t *testing.T) {
 		if err := receive(t, done); !errors.Is(err, context.Canceled) {
 			t.Fatalf("got %v", err)
 		}
-		expectNonce(t, fake, fmt.Sprint(last)).hangUp()
-		expectNonce(t, fake, fmt.Sprint(last)).refuse(3000)
+		expectNonce(t, fake, want).hangUp()
+		expectNonce(t, fake, want).refuse(3000)
 		await(t, "the refund has ended", func() bool { return c.insisting.Load() == 0 })
 		if len(fake.requests) > 0 || log.count(".+") > 0 {
 			t.Errorf("got %d more requests, and %d lines in the log", len(fake.requests), log.count(".+"))

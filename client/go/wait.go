@@ -18,6 +18,7 @@ const (
 	roundMax          = 40 * time.Second
 	waitingAttemptMax = 45 * time.Second
 	// uncertainPauseMax lets a round find the id of an attempt that was charged late, before nodes forget it.
+	// A denied retry does not rule that out, because clusters below feature level 6 withdraw nothing.
 	uncertainPauseMax = 30 * time.Second
 )
 

@@ -36,7 +36,7 @@ func TestEachRoundHasItsOwnNonceAndRemembersAnUncertainAttempt(t *testing.T) {
 		done <- err
 	}()
 	expectNonce(t, fake, "1000").hangUp()
-	expectNonce(t, fake, "1000").replyWithNonce("2000", 429, `{"admitted":false,"limits":[],"retryAfterMs":1}`)
+	expectNonce(t, fake, "1000;retry").replyWithNonce("2000", 429, `{"admitted":false,"limits":[],"retryAfterMs":1}`)
 	expectNonce(t, fake, "2000").reply(200, admitted)
 	wantNoError(t, done)
 	if !own.mayBeChargedLate {
