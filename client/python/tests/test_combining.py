@@ -51,8 +51,8 @@ class Callers:
             self._start = portal.start_task_soon
             self.close = lambda: portal.call(self.client.aclose)
 
-    def check(self, name: str) -> Future[Decision]:
-        return self._start(lambda: self.client.check(name, domain="test"))
+    def check(self, name: str, **options: Any) -> Future[Decision]:
+        return self._start(lambda: self.client.check(name, domain="test", **options))
 
     def in_flight(self) -> tuple[Future[Decision], Arrival]:
         """Makes a lone check, which waits at the gate."""
@@ -100,6 +100,20 @@ def callers(request: pytest.FixtureRequest, gate: Gate, stack: ExitStack) -> Cal
 @pytest.fixture
 def tasks(gate: Gate, stack: ExitStack) -> Callers:
     return Callers("tasks", gate, stack)
+
+
+def test_retry_with_a_fixed_nonce_says_so_and_is_not_combined(callers: Callers, gate: Gate) -> None:
+    check = callers.check("a", id="1")
+    gate.next().answer(409, {"code": "stale_nonce", "nonce": 7})
+    uncertain = gate.next()
+    callers.collect("other")
+    uncertain.answer(500, {})
+    # Neither is answered yet, so a retry that waited for a batch would not arrive.
+    requests = {str(request.clients): request for request in (gate.next(), gate.next())}
+    assert [request.headers["quorate-nonce"] for request in (uncertain, requests["a"])] == ["7", "7;retry"]
+    for request in requests.values():
+        request.answer(200, ADMITTED)
+    assert check.result(PATIENCE)
 
 
 def test_stalled_request_holds_nobody_up(callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch) -> None:

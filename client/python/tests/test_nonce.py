@@ -55,6 +55,10 @@ class Script:
     def nonces(self) -> list[int | None]:
         return [send.nonce for send in self.sent]
 
+    @property
+    def retries(self) -> list[bool]:
+        return [send.is_retry for send in self.sent]
+
     def take(self, steps: Steps[T], *answers: Answer, otherwise: Answer | None = None) -> T:
         self.sent, left = [], list(answers)
         event: Event = None
@@ -201,7 +205,13 @@ def test_nonce_is_fixed_once_it_may_have_been_charged(
 ) -> None:
     script.learn(first)
     script.take(script.start(kind), script.lose(N + 1, may_have_arrived), script.reply(body=HELD))
-    assert script.nonces == [first, second]
+    assert (script.nonces, script.retries) == ([first, second], [False, may_have_arrived])
+
+
+@each_kind
+def test_0_is_no_retry_but_the_nonce_that_replaces_it_is(script: Script, kind: str) -> None:
+    script.take(script.start(kind), script.lose(), script.refuse(N), script.reply(body=HELD))
+    assert (script.nonces, script.retries) == ([0, 0, N], [False, False, True])
 
 
 def test_only_node_that_answers_is_distant_and_denies_a_refused_check(script: Script) -> None:
@@ -232,22 +242,15 @@ def test_check_that_was_handed_back_can_be_refused(script: Script) -> None:
     assert (script.nonces, script.sent[-1].timeout) == ([0, 0, N], 10)
 
 
-@pytest.mark.parametrize("current", [N, N + 59_999])
-def test_fixed_nonce_is_sent_again_while_it_is_valid(script: Script, current: int) -> None:
-    script.learn(N)
-    assert script.take(script.check(), script.lose(), script.refuse(current), script.reply())
-    assert script.nonces == [N, N, N]
-    assert script.next_nonce() == current
-
-
 @each_kind
-@pytest.mark.parametrize("current", [N - 1, N + 60_000])
-def test_call_ends_when_its_fixed_nonce_is_not_valid(script: Script, kind: str, current: int) -> None:
+@pytest.mark.parametrize("current", [N - 1, N, N + 60_000])
+def test_call_ends_when_its_fixed_nonce_is_refused(script: Script, kind: str, current: int) -> None:
     script.learn(N)
     with pytest.raises(Overloaded, match="charged twice") as raised:
         script.take(script.start(kind), script.lose(), script.refuse(current))
     assert (raised.value.may_have_happened, raised.value.code) == (True, None)
     assert isinstance(script.last_step, Send), "a wait for another turn could fail, and so fail open"
+    assert script.next_nonce() == current
 
 
 @pytest.mark.parametrize("wait", [0, 20])
@@ -255,7 +258,7 @@ def test_call_ends_when_its_fixed_nonce_is_not_valid(script: Script, kind: str, 
 def test_only_a_policy_admits_a_call_that_is_too_late(script: Script, wait: int, policy_fails_open: bool) -> None:
     script.learn(N)
     first = script.reply(body=FAILED_OPEN) if policy_fails_open else script.lose()
-    decision = script.take(script.check(wait, "allow"), first, script.refuse(N + 60_000))
+    decision = script.take(script.check(wait, "allow"), first, script.refuse(N + 1))
     assert (decision.admitted, decision.is_unavailable) == (policy_fails_open, True)
 
 
@@ -288,7 +291,7 @@ def test_refund_keeps_the_last_nonce_and_ends_at_any_refusal(script: Script, non
     (refund,) = script.backlog
     script.learn(N + 5)
     script.take(refund(), script.lose(may_have_arrived=False), script.refuse(N + 9))
-    assert script.nonces == [nonce, nonce]
+    assert (script.nonces, script.retries) == ([nonce, nonce], [nonce != 0] * 2)
 
 
 def test_refund_settles_what_was_reserved_with_the_nonce_of_a_refusal(script: Script) -> None:
@@ -296,7 +299,7 @@ def test_refund_settles_what_was_reserved_with_the_nonce_of_a_refusal(script: Sc
         script.take(script.reservation()._begin(), script.refuse(N), *[script.lose()] * 3)
     script.now += 20
     script.take(script.backlog[0](), script.reply(body=HELD), script.reply(body={}))
-    assert script.nonces == [N, None]
+    assert (script.nonces, script.retries) == ([N, None], [True, False])
     assert script.sent[1].url.endswith("/v1/holds/h/settle")
 
 
@@ -309,7 +312,7 @@ def test_round_leaves_a_silent_node_after_45_seconds_and_the_next_has_its_own_no
     denied = script.reply(429, {**DENIED, "retryAfterMs": 1000}, header=N + 45_000)
     script.take(steps, script.stay_silent, denied, script.reply(body=HELD))
     assert (script.sent[0].wait, script.sent[0].timeout) == (40, 45)
-    assert script.nonces == [N, N, N + 45_000]
+    assert (script.nonces, script.retries) == ([N, N, N + 45_000], [False, True, False])
 
 
 def test_pauses_are_short_once_an_attempt_may_have_been_charged(script: Script) -> None:

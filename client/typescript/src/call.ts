@@ -316,8 +316,10 @@ export class Call {
   #request(node: Node, leftMs: number, now: number): Promise<Outcome> {
     const { spec } = this;
     const message = typeof spec.message === "function" ? spec.message(this.#waitLeftMs(now)) : spec.message;
+    const isRetry = spec.nonce?.isRetry(this.#failures.mayHaveHappened);
     // A combined request is answered as late as its most patient check allows, which may be why this one timed out.
-    const isCombined = spec.purpose === "check" && this.#cluster.combine && !this.#hasTimedOut && !spec.waitMs;
+    const isAlone = this.#hasTimedOut || isRetry || spec.waitMs;
+    const isCombined = spec.purpose === "check" && this.#cluster.combine && !isAlone;
     const sender = isCombined ? node.combiner : node;
     const answerBy = this.#answerDeadline(leftMs, now);
     this.#answerBy = answerBy;
@@ -331,7 +333,8 @@ export class Call {
     const hasShortLivedId = spec.isRepeatable && (spec.purpose === "check" || spec.purpose === "report");
     if (hasShortLivedId && !this.#failures.mayHaveHappened) this.#hasIdExpired = idExpiry(now);
     const nonce = spec.nonce?.value;
-    return this.#send(sender, { ...message, body, answerBy, nonce, isTooLate: this.#hasIdExpired }, leftMs, now);
+    const isTooLate = this.#hasIdExpired;
+    return this.#send(sender, { ...message, body, answerBy, nonce, isRetry, isTooLate }, leftMs, now);
   }
 
   #send(sender: Sender, message: Message, leftMs: number, now: number): Promise<Outcome> {

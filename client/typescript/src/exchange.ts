@@ -81,8 +81,8 @@ export class Exchange {
     this.sentAt = now;
     // An old connection closes after this response, so that its end fails no request.
     if (isOld(socket, now)) this.#request.shouldKeepAlive = false;
-    const { answerBy, nonce } = this.#message;
-    if (nonce !== undefined) this.#request.setHeader("quorate-nonce", String(nonce));
+    const { answerBy, nonce, isRetry } = this.#message;
+    if (nonce !== undefined) this.#request.setHeader("quorate-nonce", isRetry ? `${nonce};retry` : String(nonce));
     if (answerBy !== undefined) {
       this.#request.setHeader("quorate-timeout", `${Math.max(Math.ceil(answerBy - now), 1)}ms`);
     } else if (this.#message.path === CHECK_PATH) {

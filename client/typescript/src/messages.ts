@@ -35,6 +35,8 @@ export interface Message {
   answerBy?: number | undefined;
   /** The header `Quorate-Nonce`. */
   nonce?: number | undefined;
+  /** See `CallNonce.isRetry`. Nodes reject that in a combined request. */
+  isRetry?: boolean | undefined;
   /** It is not sent by one caller for itself, so it must carry nobody's trace context. */
   isDetached?: boolean;
 }

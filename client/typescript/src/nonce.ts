@@ -5,7 +5,6 @@ import { codeOf, isReply, type Outcome } from "./messages.js";
 
 /** Asks for a refusal, which brings a nonce. */
 const NONE = 0;
-const VALID_MS = 60_000;
 /** An older nonce would leave too little of its minute for a wait and a second node. */
 const FRESH_MS = 10_000;
 
@@ -41,10 +40,14 @@ export class CallNonce {
     if (!this.#isFixed(mayHaveHappened)) this.value = fresh;
   }
 
-  /** A fixed nonce that is still valid is worth another try: a combined request may have carried a lower one. */
   refused(clusterTime: number, mayHaveHappened: boolean): void {
-    if (!this.#isFixed(mayHaveHappened)) this.value = clusterTime;
-    else this.isSpent = this.#isForRefund || clusterTime < this.value || clusterTime >= this.value + VALID_MS;
+    if (this.#isFixed(mayHaveHappened)) this.isSpent = true;
+    else this.value = clusterTime;
+  }
+
+  /** Whether a node that denies the request must withdraw it, so that no earlier attempt is charged later. */
+  isRetry(mayHaveHappened: boolean): boolean {
+    return this.#isFixed(mayHaveHappened) && this.value !== NONE;
   }
 
   /** A refund only looks for what its call has reserved, so it never takes another nonce. */

@@ -15,7 +15,10 @@ const ROUND_MAX_MS = 40_000;
 const ROUND_MIN_MS = 1000;
 /** How long before its quota returns a call joins the queue of a node. */
 const QUEUE_EARLY_MS = 30_000;
-/** An attempt without an answer may be charged late. The next round must come while the nodes still know its id. */
+/**
+ * Clusters below feature level 6 withdraw nothing, so an attempt without an answer may be charged after a denial. The
+ * next round must come while the nodes still know its id.
+ */
 const UNCERTAIN_PAUSE_MAX_MS = 30_000;
 
 /** Returns the message for each wait that is left. */

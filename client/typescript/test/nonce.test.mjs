@@ -15,7 +15,8 @@ const DECLINES = [503, { code: "overloaded" }];
 const refusal = (nonce) => [409, { code: "stale_nonce", error: "stale", nonce }];
 const renewal = (nonce) => [...ADMITS, { "quorate-nonce": nonce }];
 const denial = (seconds) => [429, { admitted: false, limits: [] }, { "retry-after": seconds }];
-const nonceOf = ({ headers }) => headers["quorate-nonce"] && Number(headers["quorate-nonce"]);
+const retry = (nonce) => `${nonce};retry`;
+const nonceOf = ({ headers: { "quorate-nonce": text } }) => (/^\d+$/.test(text) ? Number(text) : text);
 
 function clientOf(t, urls, options) {
   const logger = recordingLogger();
@@ -81,24 +82,20 @@ test("only checks with an id, reports and reservations send a nonce", async (t) 
   assert.deepEqual(nonces(), [0, 0, 0, 0, 0, undefined, undefined, undefined]);
 });
 
-test("combined request has the lowest nonce, and a refused member is sent again with its own", async (t) => {
+test("combined request has the lowest nonce, and a refused member takes that of the refusal", async (t) => {
   const [node, clock] = [await fakeNode(t), virtualClock(t)];
   const { client } = clientOf(t, node.url, { timeoutMs: 60_000 });
-  const fixed = client.check("fixed", ID);
-  (await node.next()).respond(...refusal(N));
-  const uncertain = await node.next();
-  clock.skip(10_000);
-  uncertain.respond(...UNCERTAIN);
-  await clock.advance(0);
+  const first = client.check("first", ID);
+  (await node.next()).respond(...renewal(N));
+  await first;
   // This keeps the node busy, so that the next checks are collected.
-  client.check("lone").catch(() => {});
-  const lone = await node.next();
-  clock.block(20);
-  await clock.advance(0);
-  const others = [client.check("new", ID), client.check("plain")];
-  lone.admit();
+  clock.skip(9999);
+  const checks = [client.check("lone"), client.check("old", ID)];
+  clock.skip(1);
+  checks.push(client.check("new", ID), client.check("plain"));
+  (await node.next()).admit();
   const combined = await node.next();
-  assert.deepEqual([combined.ids, nonceOf(combined)], [["fixed", "new", "plain"], 0]);
+  assert.deepEqual([combined.ids, nonceOf(combined)], [["old", "new", "plain"], 0]);
   const [status, body] = refusal(N + 10_000);
   combined.respond(200, {
     responses: [
@@ -107,12 +104,34 @@ test("combined request has the lowest nonce, and a refused member is sent again 
       { status: 200, body: admission("plain") },
     ],
   });
-  for (const expected of [N, N + 10_000]) {
+  for (const _ of ["old", "new"]) {
     const resent = await node.next();
-    assert.equal(nonceOf(resent), expected);
+    assert.equal(nonceOf(resent), N + 10_000);
     resent.admit();
   }
-  assert.ok((await Promise.all([fixed, ...others])).every(({ admitted }) => admitted));
+  assert.ok((await Promise.all(checks)).every(({ admitted }) => admitted));
+});
+
+test("retry with a fixed nonce is not combined", async (t) => {
+  const [node, clock] = [await fakeNode(t), virtualClock(t)];
+  const { client } = clientOf(t, node.url, { timeoutMs: 60_000 });
+  const fixed = client.check("fixed", ID);
+  (await node.next()).respond(...refusal(N));
+  (await node.next()).respond(...UNCERTAIN);
+  await clock.advance(0);
+  const checks = [fixed, client.check("lone")];
+  const lone = await node.next();
+  clock.block(20);
+  await clock.advance(0);
+  checks.push(client.check("new", ID), client.check("plain"));
+  lone.admit();
+  const alone = await node.next();
+  assert.deepEqual([alone.ids, nonceOf(alone)], [["fixed"], retry(N)]);
+  alone.admit();
+  const combined = await node.next();
+  assert.deepEqual([combined.ids, nonceOf(combined)], [["new", "plain"], N]);
+  combined.admit();
+  assert.ok((await Promise.all(checks)).every(({ admitted }) => admitted));
 });
 
 test("header of a combined response renews the nonce", async (t) => {
@@ -124,9 +143,9 @@ test("header of a combined response renews the nonce", async (t) => {
 });
 
 for (const [name, responses, expected] of [
-  ["keeps its nonce after an attempt that may have taken effect", [refusal(N), UNCERTAIN], [0, N, N]],
+  ["keeps its nonce after an attempt that may have taken effect", [refusal(N), UNCERTAIN], [0, N, retry(N)]],
   ["takes the client's nonce after an attempt without effect", [refusal(N), DECLINES], [0, N, N + 1]],
-  ["takes the client's nonce if it has sent only 0", [UNCERTAIN], [0, N + 1]],
+  ["takes the client's nonce if it has sent only 0", [UNCERTAIN], [0, retry(N + 1)]],
 ]) {
   test(`call ${name}`, async (t) => {
     const failure = [...responses.at(-1), { "quorate-nonce": N + 1 }];
@@ -136,13 +155,13 @@ for (const [name, responses, expected] of [
   });
 }
 
-test("fixed nonce is sent again while it is valid", async (t) => {
-  const { client, clock, nonces } = await cluster(t, [refusal(N), UNCERTAIN, refusal(N), refusal(N + 59_999)]);
+test("0 is no retry, but the nonce that replaces it is", async (t) => {
+  const { client, clock, nonces } = await cluster(t, [UNCERTAIN, refusal(N)]);
   assert.ok((await clock.measure(client.report("a", { hits: 1 }))).value.admitted);
-  assert.deepEqual(nonces(), [0, N, N, N, N]);
+  assert.deepEqual(nonces(), [0, 0, retry(N)]);
 });
 
-for (const offset of [-1, 60_000]) {
+for (const offset of [-1, 0, 60_000]) {
   test(`fixed nonce that is refused at ${offset} ms ends the call, which does not fail open`, async (t) => {
     const responses = [refusal(N), UNCERTAIN, refusal(N + offset)];
     const { client, clock, nonces } = await cluster(t, responses, { onUnavailable: "allow" });
@@ -150,14 +169,14 @@ for (const offset of [-1, 60_000]) {
     assert.deepEqual([admitted, error.mayHaveHappened, error.code], [false, true, "deadline_exceeded"]);
     assert.match(error.message, /charged twice/);
     await client.check("a", ID);
-    assert.deepEqual(nonces(), [0, N, N, N + offset]);
+    assert.deepEqual(nonces(), [0, N, retry(N), N + offset]);
   });
 }
 
 test("admission by a policy that failed open outlasts the nonce", async (t) => {
   const { client, clock, nonces } = await cluster(t, [refusal(N), FAILS_OPEN, refusal(N + 60_000)], { size: 2 });
   const { value } = await clock.measure(client.check("a", ID));
-  assert.deepEqual([value.admitted, value.unavailable, nonces()], [true, true, [0, N, N]]);
+  assert.deepEqual([value.admitted, value.unavailable, nonces()], [true, true, [0, N, retry(N)]]);
 });
 
 test("refusals are resent to the same node, unseen by the hook", async (t) => {
@@ -219,7 +238,7 @@ for (const nonce of [0, N]) {
     const { client, clock, logger, nonces } = await cluster(t, responses);
     await assert.rejects(client.reserve("a", { signal: controller.signal }), { mayHaveHappened: true });
     await clock.advance(8000);
-    assert.deepEqual([nonces().slice(nonce ? 1 : 0), logger.lines], [[nonce, nonce, nonce], []]);
+    assert.deepEqual([nonces(), logger.lines], [nonce ? [0, N, retry(N), retry(N)] : [0, 0, 0], []]);
   });
 }
 
@@ -244,7 +263,7 @@ for (const method of ["check", "reserve"]) {
     await clock.advance(140_000, 500);
     const tensOfSeconds = requests.map(({ at }) => Math.round((at - requests[0].at) / 10_000));
     assert.deepEqual(tensOfSeconds, [0, 7, 7, 7, 10, 13]);
-    assert.deepEqual(nonces(), [0, 0, N, N, 0, 0]);
+    assert.deepEqual(nonces(), [0, 0, N, retry(N), 0, 0]);
     await waiting;
   });
 }

@@ -80,7 +80,7 @@ class Exchange:
             # Without the header, a node does not fail open early for a check with an id.
             headers["quorate-timeout"] = "3000ms"
         if step.nonce is not None:
-            headers[NONCE] = str(step.nonce)
+            headers[NONCE] = f"{step.nonce};retry" if step.is_retry else str(step.nonce)
         if step.node.address is not None:
             # The node's certificate is for the name.
             headers["host"], extensions["sni_hostname"] = url.netloc.decode(), url.raw_host.decode()

@@ -17,7 +17,6 @@ STALE_NONCE = "stale_nonce"
 """The code of a refusal."""
 FRESH_SECONDS = 10.0
 """How long new calls use a nonce. The rest of its minute is for their waits and repetitions."""
-VALID_MS = 60_000
 NONCE_END = 1 << 53
 """Lower numbers are exact in JSON, so a higher one is not from a node."""
 DIGITS = re.compile(r"[0-9]{1,16}")
@@ -55,8 +54,3 @@ def nonce_in_refusal(status: int, body: bytes) -> int | None:
     except (KeyError, RecursionError, TypeError, ValueError):
         return None
     return nonce if code == STALE_NONCE and type(nonce) is int and 0 <= nonce < NONCE_END else None
-
-
-def is_valid(nonce: int, current: int) -> bool:
-    """Whether nodes accept a nonce at this cluster time."""
-    return nonce <= current < nonce + VALID_MS

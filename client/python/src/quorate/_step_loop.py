@@ -81,7 +81,7 @@ async def _pause_while_open(io: Io, seconds: float) -> None:
 
 def _send(step: Send, places: Places, combiner: Combiner | None, patience: Patience) -> Awaitable[Event]:
     places.note_node(step.node)
-    if combiner is not None and step.is_check and not step.is_alone:
+    if combiner is not None and step.is_check and not (step.is_alone or step.is_retry):
         return combiner.send(step, places, patience)
     return patience.send(step, places)
 

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeVar
 
 from ._nodes import ATTEMPTS_MIN, Node, Nodes
-from ._nonce import STALE_NONCE, LatestNonce, is_valid, nonce_in_refusal
+from ._nonce import STALE_NONCE, LatestNonce, nonce_in_refusal
 from .errors import Overloaded, Unavailable, Unencodable
 
 T = TypeVar("T")
@@ -131,6 +131,8 @@ class Send:
     """As `Attempts.send_by`. It is checked at the write, because the process may be paused at any time before."""
     nonce: int | None = None
     """As `Attempts.nonce`."""
+    is_retry: bool = False
+    """As `Attempts.is_retry`. Nodes reject that in a combined request."""
 
     @property
     def announced_timeout(self) -> float | None:
@@ -262,7 +264,7 @@ TOO_LATE = Failure(
     may_have_arrived=False,
     is_overload=True,
 )
-"""Ends a call whose fixed nonce has expired. The nodes work, so the call must not fail open."""
+"""Ends a call whose fixed nonce was refused. The nodes work, so the call must not fail open."""
 
 
 @dataclass
@@ -284,6 +286,11 @@ class Attempts:
     def has_fixed_nonce(self) -> bool:
         """Whether a later nonce could let the request be charged twice."""
         return self.is_refund or (self.may_have_happened and bool(self.nonce))
+
+    @property
+    def is_retry(self) -> bool:
+        """Whether a node that denies the request must withdraw it, so that no earlier attempt is charged later."""
+        return self.has_fixed_nonce and bool(self.nonce)
 
     def add(self, may_have_arrived: bool, code: str | None) -> None:
         if not may_have_arrived:
@@ -390,6 +397,7 @@ def attempt(
         wait=request.wait,
         send_by=attempts.send_by if attempts else math.inf,
         nonce=attempts.nonce if attempts else None,
+        is_retry=attempts.is_retry if attempts else False,
     )
     while True:
         event = yield send
@@ -431,11 +439,10 @@ def _after_refusal(
     """Returns what to send to the node that has refused a nonce, or how the attempt ends."""
     if attempts.is_refund:
         return refusal
-    if not attempts.has_fixed_nonce:
-        attempts.nonce = current
-    elif not is_valid(attempts.nonce or 0, current):
+    if attempts.has_fixed_nonce:
         attempts.send_by = -math.inf
         return TOO_LATE
+    attempts.nonce = current
     send, at = refusal.send, now()
     spent = at - send.at
     left = send.timeout - spent
@@ -457,6 +464,7 @@ def _after_refusal(
         timeout=left,
         at=at,
         nonce=attempts.nonce,
+        is_retry=attempts.is_retry,
     )
 
 

@@ -36,7 +36,8 @@ QUEUE_EARLY = 30.0
 ATTEMPT_MAX = 45.0
 """When a call leaves a silent node. Its nonce may have been 10 s old at the start, and must still be valid."""
 UNCERTAIN_PAUSE_MAX = 30.0
-"""An attempt without an answer may be charged late. The next round must find its id before the nodes forget it."""
+"""Clusters below feature level 6 withdraw nothing, so an attempt without an answer may be charged after a denial. The
+next round must find its id before the nodes forget it."""
 RESOLVER_POLL = 0.005
 
 
