@@ -106,14 +106,15 @@ def test_retry_with_a_fixed_nonce_says_so_and_is_not_combined(callers: Callers, 
     check = callers.check("a", id="1")
     gate.next().answer(409, {"code": "stale_nonce", "nonce": 7})
     uncertain = gate.next()
-    callers.collect("other")
+    (other,) = callers.collect("other")
     uncertain.answer(500, {})
-    # Neither is answered yet, so a retry that waited for a batch would not arrive.
+    # A retry that waited for a batch would not arrive before the gate hangs up on the other check.
     requests = {str(request.clients): request for request in (gate.next(), gate.next())}
     assert [request.headers["quorate-nonce"] for request in (uncertain, requests["a"])] == ["7", "7;retry"]
     for request in requests.values():
         request.answer(200, ADMITTED)
     assert check.result(PATIENCE)
+    assert other.result(PATIENCE)
 
 
 def test_stalled_request_holds_nobody_up(callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch) -> None:
