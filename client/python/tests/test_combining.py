@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from anyio.from_thread import start_blocking_portal
@@ -103,18 +104,14 @@ def tasks(gate: Gate, stack: ExitStack) -> Callers:
 
 
 def test_retry_with_a_fixed_nonce_says_so_and_is_not_combined(callers: Callers, gate: Gate) -> None:
-    check = callers.check("a", id="1")
-    gate.next().answer(409, {"code": "stale_nonce", "nonce": 7})
-    uncertain = gate.next()
-    (other,) = callers.collect("other")
-    uncertain.answer(500, {})
-    # A retry that waited for a batch would not arrive before the gate hangs up on the other check.
-    requests = {str(request.clients): request for request in (gate.next(), gate.next())}
-    assert [request.headers["quorate-nonce"] for request in (uncertain, requests["a"])] == ["7", "7;retry"]
-    for request in requests.values():
-        request.answer(200, ADMITTED)
-    assert check.result(PATIENCE)
-    assert other.result(PATIENCE)
+    with patch.object(Combiner, "send", autospec=True, side_effect=Combiner.send) as send:
+        check = callers.check("a", id="1")
+        gate.next().answer(409, {"code": "stale_nonce", "nonce": 7})
+        gate.next().answer(500, {})
+        gate.next().answer(200, ADMITTED)
+        assert check.result(PATIENCE)
+    assert [request.headers["quorate-nonce"] for request in gate.arrivals] == ["0", "7", "7;retry"]
+    assert send.call_count == 2
 
 
 def test_stalled_request_holds_nobody_up(callers: Callers, gate: Gate, monkeypatch: pytest.MonkeyPatch) -> None:
