@@ -13,7 +13,7 @@ use crate::clock::Deadline;
 use crate::connection::announced_time;
 use crate::hook::Hook;
 use crate::nodes::Node;
-use crate::nonce::{self, LatestNonce, NonceUse};
+use crate::nonce::{self, LatestNonce, NonceUse, SentNonce};
 use crate::probes::{Prober, Sign, ask_overdue, find_leader};
 use crate::request::{Call, Purpose};
 use crate::request_body::TooLate;
@@ -84,9 +84,7 @@ impl Caller {
 
     /// Like [`call`](Self::call), for a decision in this domain. The caller counts it as work.
     pub async fn ask(&self, call: &Call, domain: &str) -> Result<Answer, CodedError> {
-        let mut attempts = Attempts::new(self, call, domain);
-        let answer = attempts.run().await?;
-        Ok(answer.ok_or(attempts.unanswered)?)
+        self.ask_and_keep_nonce(call, domain).await.0
     }
 
     /// Like [`ask`](Self::ask). It also returns the nonce with which a later call can repeat this one.
@@ -369,10 +367,13 @@ impl<'a> Attempts<'a> {
         let besides_wait = patience.saturating_sub(wait);
         let result = loop {
             let call = self.call.with_wait(wait);
-            let may_combine = self.caller.combines && !self.has_timed_out && self.call.is_prompt();
+            let follows_a_copy = self.unanswered.may_have_happened || matches!(self.call.nonce, NonceUse::Inherited(_));
+            let nonce = self.nonce.map(|number| SentNonce::new(number, follows_a_copy));
+            let is_retry = nonce.is_some_and(|nonce| nonce.is_retry);
+            let may_combine = self.caller.combines && !self.has_timed_out && !is_retry && self.call.is_prompt();
             let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
             self.progress = Progress::default();
-            let Self { send_by, nonce, ref mut progress, .. } = *self;
+            let Self { send_by, ref mut progress, .. } = *self;
             let attempt = Attempt {
                 node,
                 call: &call,
@@ -389,15 +390,17 @@ impl<'a> Attempts<'a> {
             (awaited.prober, self.progress.may_be_sent) = (None, false);
             let Some(current) = result.as_ref().ok().and_then(|answer| self.learn_nonce(answer)) else { break result };
             let now = Instant::now();
-            match self.fixed_nonce() {
-                Some(fixed) if !nonce::is_valid(fixed, current) => {
-                    self.unanswered.note(Failure::TooLate);
-                    return Break(Ok(None));
-                }
-                _ if now >= last.max(end + PAUSED_MIN) => return Continue(Failure::TooLate),
-                _ if now >= last => return Continue(Failure::NotSent("no time was left for a new nonce".to_owned())),
-                fixed => self.nonce = fixed.or(Some(current)),
+            if is_retry {
+                self.unanswered.note(Failure::TooLate);
+                return Break(Ok(None));
             }
+            if now >= last.max(end + PAUSED_MIN) {
+                return Continue(Failure::TooLate);
+            }
+            if now >= last {
+                return Continue(Failure::NotSent("no time was left for a new nonce".to_owned()));
+            }
+            self.nonce = Some(current);
             wait = wait.saturating_sub(now - start);
             start = now;
             end = last.min(now + wait + besides_wait);

@@ -140,6 +140,7 @@ impl Connections {
         expected: Expected,
     ) -> Result<Answer, Failure> {
         let sent = Deadline::now();
+        let has_nonce = request.body().nonce.is_some();
         if expected.is_prompt {
             self.nodes.sent(node, Instant::now());
         }
@@ -171,7 +172,7 @@ impl Connections {
         };
         let answer = Answer {
             status: parts.status,
-            nonce: nonce::of_headers(&parts.headers),
+            nonce: has_nonce.then(|| nonce::of_headers(&parts.headers)).flatten(),
             headers: parts.headers,
             body: Bytes::new(),
             stream: None,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderName, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use parking_lot::Mutex;
 use serde::Deserialize;
 
@@ -12,8 +12,6 @@ use crate::clock::Deadline;
 pub(crate) static NONCE_HEADER: HeaderName = HeaderName::from_static("quorate-nonce");
 /// Asks for a nonce. A cluster that has nonces charges nothing with it.
 const MISSING: u64 = 0;
-/// A nonce is a time of the cluster in milliseconds, and valid for so many of them.
-const VALID_MILLIS: u64 = 60_000;
 /// For how long new calls take a nonce. The rest of its minute is for their retries.
 const FRESH: Duration = Duration::from_secs(10);
 
@@ -25,6 +23,28 @@ pub(crate) enum NonceUse {
     Latest,
     /// That of an earlier call, which this one repeats. A refusal is its answer.
     Inherited(u64),
+}
+
+/// The nonce of one request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SentNonce {
+    pub number: u64,
+    /// An earlier copy may still be on its way. If this one is denied, the nodes refuse that copy.
+    pub is_retry: bool,
+}
+
+impl SentNonce {
+    pub fn new(number: u64, follows_a_copy: bool) -> Self {
+        Self { number, is_retry: is_fixed(number, follows_a_copy) }
+    }
+}
+
+impl TryFrom<SentNonce> for HeaderValue {
+    type Error = http::header::InvalidHeaderValue;
+
+    fn try_from(SentNonce { number, is_retry }: SentNonce) -> Result<Self, Self::Error> {
+        if is_retry { format!("{number};retry").try_into() } else { Ok(number.into()) }
+    }
 }
 
 /// The latest nonce of a client, and until when it is fresh.
@@ -53,11 +73,6 @@ impl LatestNonce {
 /// Whether a call must keep its nonce. With a later one, it could be charged after its first charge is forgotten.
 pub(crate) fn is_fixed(nonce: u64, may_have_happened: bool) -> bool {
     nonce != MISSING && may_have_happened
-}
-
-/// A valid nonce is refused too, if it shares a request with an older one.
-pub(crate) fn is_valid(nonce: u64, current: u64) -> bool {
-    current.checked_sub(nonce).is_some_and(|age| age < VALID_MILLIS)
 }
 
 pub(crate) fn of_headers(headers: &HeaderMap) -> Option<u64> {

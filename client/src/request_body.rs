@@ -8,6 +8,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 
 use crate::clock::Deadline;
+use crate::nonce::SentNonce;
 
 #[derive(Clone, Default)]
 pub(crate) struct RequestBody {
@@ -15,7 +16,7 @@ pub(crate) struct RequestBody {
     /// It is checked when the connection takes the bytes, because the process may be paused at any time before.
     pub send_by: Option<Deadline>,
     /// It goes into a header.
-    pub nonce: Option<u64>,
+    pub nonce: Option<SentNonce>,
 }
 
 /// The error of a body that was not sent, because its `send_by` had passed.

@@ -14,6 +14,7 @@ use crate::combiner::{Entry, Expired};
 use crate::connection::{Connections, Expected, announce};
 use crate::credentials::{Identities, Identity};
 use crate::nodes::{Node, Nodes};
+use crate::nonce::SentNonce;
 use crate::pool::Queue;
 use crate::reply::Reply;
 use crate::request::{Call, Purpose};
@@ -40,7 +41,7 @@ pub(crate) struct Attempt<'a> {
     pub wait: Duration,
     /// See [`RequestBody::send_by`].
     pub send_by: Option<Deadline>,
-    pub nonce: Option<u64>,
+    pub nonce: Option<SentNonce>,
     pub may_combine: bool,
     /// The caller also needs it if it drops the attempt.
     pub progress: &'a mut Progress,

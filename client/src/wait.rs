@@ -15,7 +15,7 @@ pub(crate) const ROUND_MAX: Duration = Duration::from_secs(40);
 const ROUND_MIN: Duration = Duration::from_secs(1);
 /// How long before its quota returns a call joins the queue of a node.
 const QUEUE_EARLY: Duration = Duration::from_secs(30);
-/// An attempt without a response may still be charged. After this pause, the next round finds its id.
+/// Below feature level 6, an attempt without a response may be charged after a denial. After this pause, the next round finds its id.
 const UNCERTAIN_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The wait of one check or reservation.

@@ -31,6 +31,7 @@ use crate::tables::reservation_table::{ReservationTable, legacy};
 use crate::tables::slot_queues::SlotQueues;
 use crate::tables::statements::Statements;
 use crate::tables::text_hash::domain_hash;
+use crate::tables::withdrawals::Withdrawals;
 
 /// The whole replicated state; by default that before the bootstrap. Clones share everything large.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +51,7 @@ pub(crate) struct ReplicatedState {
     pub staging: Arc<Staging>,
     pub locks: Locks,
     pub reservations: ReservationTable,
+    pub withdrawals: Withdrawals,
     pub slot_queues: SlotQueues,
     pub counters: Counters,
     pub register: AccountRegister,
@@ -214,6 +216,9 @@ impl ReplicatedState {
         }
         if self.level.records_deleted_clients() {
             hasher.write(&codec::encode(&self.statements.deletions));
+        }
+        if self.level.has_nonces() {
+            hasher.write(&codec::encode(&self.withdrawals.to_stored()));
         }
         if !self.bindings.is_unused() {
             hasher.write(&codec::encode(&self.bindings.to_stored()));

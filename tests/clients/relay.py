@@ -182,7 +182,7 @@ class Relay:
                 self._nodes[usual_port], self._nodes[port], self.first = self._nodes[port], self.first, None
             timeout = request.headers.get("quorate-timeout")
             exchange = Exchange(self._nodes[port], own, is_combined="requests" in body, timeout=timeout)
-            exchange.nonce = request.headers.get("quorate-nonce")
+            exchange.nonce = request.headers.get("quorate-nonce", "").removesuffix(";retry") or None
             exchange.is_settlement = b"/settle HTTP/" in request.head
         self.exchanges.append(exchange)
         return exchange

@@ -28,7 +28,7 @@ class Exchange:
     resends: int = 0
     """How many of `bodies` the node has handed back."""
     nonce: str | None = None
-    """The header `Quorate-Nonce`."""
+    """The number in the header `Quorate-Nonce`."""
     stale: int = 0
     """How many calls the node has refused for their nonce. They are not among `bodies`."""
 

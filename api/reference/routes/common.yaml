@@ -78,8 +78,8 @@ components:
     Nonce:
       name: Quorate-Nonce
       in: header
-      description: A [nonce](../http.md#delayed-requests), so that a delayed copy of a request with an `id` is not charged again. 0 asks for one.
-      schema: {type: integer, minimum: 0}
+      description: A [nonce](../http.md#delayed-requests), so that a delayed copy of a request with an `id` is not charged again. 0 asks for one. A retry adds `;retry`.
+      schema: {type: string, pattern: '^[0-9]+(; ?retry)?$'}
 
   headers:
     Nonce:

@@ -16,8 +16,8 @@ enum Reply {
 /// How long a request of the client `slow` takes: more than a quarter of the deadline, and less than half.
 const SLOW: Duration = Duration::from_secs(15);
 
-/// A client of a node that gives these replies and then fails, and the nonce of each request.
-async fn node(builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mutex<Vec<Option<u64>>>>) {
+/// A client of a node that gives these replies and then fails, and the nonce of each request, or `-`.
+async fn node(builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mutex<Vec<String>>>) {
     let (replies, sent) = (Arc::<[Reply]>::from(replies), Arc::new(Mutex::new(Vec::new())));
     let noted = Arc::clone(&sent);
     let respond = async move |headers: HeaderMap, body: String| {
@@ -30,7 +30,7 @@ async fn node(builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mutex<V
             return StatusCode::SERVICE_UNAVAILABLE.into_response();
         }
         let mut sent = noted.lock();
-        sent.push(of_headers(&headers));
+        sent.push(headers.get(&NONCE_HEADER).map_or("-", |it| it.to_str().unwrap()).to_owned());
         match replies.get(sent.len() - 1).unwrap_or(&Reply::Fail) {
             Reply::Refuse(nonce) => {
                 (StatusCode::CONFLICT, format!(r#"{{"code":"stale_nonce","nonce":{nonce}}}"#)).into_response()
@@ -66,7 +66,7 @@ async fn calls_with_an_id_send_the_latest_nonce_while_it_is_fresh() {
         suspend(10);
         client.check(once()).await.unwrap();
         client.check(once()).await.unwrap();
-        assert_eq!(*sent.lock(), [Some(0), Some(500), Some(700), None, Some(700), Some(0), Some(200), Some(200)]);
+        assert_eq!(*sent.lock(), ["0", "500", "700", "-", "700", "0", "200", "200"]);
     }
 }
 
@@ -74,17 +74,17 @@ async fn calls_with_an_id_send_the_latest_nonce_while_it_is_fresh() {
 async fn request_after_a_refusal_has_as_much_time_as_the_first() {
     let (client, sent) = node(Client::builder(), &[Reply::Refuse(500), Reply::Admit(1)]).await;
     assert!(client.check(Check::client("slow").exactly_once()).await.unwrap().admitted);
-    assert_eq!(*sent.lock(), [Some(0), Some(500)]);
+    assert_eq!(*sent.lock(), ["0", "500"]);
 }
 
 #[tokio::test]
 async fn retry_keeps_its_nonce_and_is_not_admitted_once_that_is_stale() {
     use Reply::{Fail, Refuse};
-    let replies = [Fail, Refuse(500), Fail, Refuse(60_499), Refuse(60_500)];
+    let replies = [Fail, Refuse(500), Fail, Refuse(600)];
     let (client, sent) = node(Client::builder().on_unavailable(OnUnavailable::Allow), &replies).await;
     let error = client.check(once()).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { may_have_happened: true, .. }), "{error}");
-    assert_eq!(*sent.lock(), [0, 0, 500, 500, 500].map(Some));
+    assert_eq!(*sent.lock(), ["0", "0", "500;retry", "500;retry"]);
 }
 
 #[tokio::test]
@@ -93,5 +93,5 @@ async fn refund_of_an_unanswered_reservation_has_its_nonce_and_ends_with_a_refus
     let (client, sent) = node(Client::builder(), &[Refuse(500), Fail, Refuse(70_000), Refuse(70_001)]).await;
     client.reserve(Check::client("a")).await.unwrap_err();
     assert!(client.drain(Duration::from_secs(30)).await);
-    assert_eq!(*sent.lock(), [0, 500, 500, 500].map(Some));
+    assert_eq!(*sent.lock(), ["0", "500", "500;retry", "500;retry"]);
 }

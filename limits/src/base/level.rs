@@ -579,6 +579,12 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
+    /// A reservation loses its request's id when another request takes that id. Before, the old reservation could end the new
+    /// request's idempotency record, if many expired at once.
+    pub const fn detaches_reused_ids(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
     /// Snapshots have version 6.
     pub const fn has_snapshot_version_6(self) -> bool {
         self.0 >= EVERYDAY

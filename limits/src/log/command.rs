@@ -205,6 +205,9 @@ pub enum ReservationCommand {
     /// An attempt with a key. If the key is unknown, it is decided only while the nonce is valid. Needs
     /// [`EVERYDAY`](crate::base::level::EVERYDAY).
     AttemptWithNonce(Box<Attempt>, AttemptKind, Nonce),
+    /// A retry was denied. Unless another copy of its request has been admitted, all copies with this nonce or an earlier one
+    /// are refused from now on. Needs [`EVERYDAY`](crate::base::level::EVERYDAY).
+    Withdraw(RequestKey, Nonce),
 }
 
 /// Which command an attempt would be without its nonce.
@@ -219,9 +222,9 @@ pub enum AttemptKind {
 }
 
 impl ReservationCommand {
-    /// The command for an attempt. A nonce counts only together with a key.
+    /// The command for an attempt. Only one with a key may have a nonce.
     pub fn of_attempt(attempt: Box<Attempt>, kind: AttemptKind, nonce: Option<Nonce>) -> Self {
-        match (nonce.filter(|_| attempt.key.is_some()), kind) {
+        match (nonce, kind) {
             (Some(nonce), _) => Self::AttemptWithNonce(attempt, kind, nonce),
             (None, AttemptKind::Immediate) => Self::Attempt(attempt),
             (None, AttemptKind::Waiting) => Self::WaitingAttempt(attempt),

@@ -137,8 +137,10 @@ pub enum ReservationOutcome {
     TooOld {
         horizon: Date,
     },
-    /// The key is unknown and the nonce is not valid, so a copy may have been charged. Nothing changed. Has a valid nonce.
+    /// The key is unknown and the nonce is not valid, or the request was withdrawn. Nothing changed. Has a valid nonce.
     StaleNonce(Nonce),
+    /// No copy of the request stands charged, and none will be.
+    Withdrawn,
 }
 
 /// A first answer, with everything that is needed to render it although the policies may have changed.

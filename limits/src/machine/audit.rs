@@ -13,6 +13,7 @@ impl StateMachine {
             ("bindings", own.bindings == other.bindings),
             ("counters", own.counters.weighs_like(&other.counters)),
             ("reservations", own.reservations == other.reservations),
+            ("withdrawals", own.withdrawals == other.withdrawals),
             ("queues for slots", own.slot_queues == other.slot_queues),
             ("events", own.events == other.events),
             ("statements", own.statements == other.statements),

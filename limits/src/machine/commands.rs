@@ -73,7 +73,12 @@ impl StateMachine {
             ReservationCommand::WaitingAttempt(ref attempt) => return ledger.attempt(node, attempt, true, None),
             ReservationCommand::Report(_) if !ledger.state.level.remembers_reports() => ReservationOutcome::NotYet,
             ReservationCommand::Report(ref report) => return ledger.report(node, report, None),
-            ReservationCommand::AttemptWithNonce(..) if !ledger.state.level.has_nonces() => ReservationOutcome::NotYet,
+            ReservationCommand::AttemptWithNonce(..) | ReservationCommand::Withdraw(..)
+                if !ledger.state.level.has_nonces() =>
+            {
+                ReservationOutcome::NotYet
+            }
+            ReservationCommand::Withdraw(key, nonce) => ledger.withdraw(key, nonce),
             ReservationCommand::AttemptWithNonce(ref report, AttemptKind::Report, nonce) => {
                 return ledger.report(node, report, Some(nonce));
             }

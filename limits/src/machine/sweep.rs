@@ -32,13 +32,14 @@ const SWEEP_FAST: u64 = 16_384;
 const OLD_ADJUSTMENT_TURNS: u64 = 16;
 
 impl StateMachine {
-    /// Drops expired counters, staged sets and ids of reports. `tick` is whether the batch was empty, and `created` the number of
-    /// counters that it created. Nodes pass [`SWEEP_BATCH`] as `batch_steps`.
+    /// Drops expired counters, staged sets, withdrawals and ids of reports. `tick` is whether the batch was empty, and `created`
+    /// the number of counters that it created. Nodes pass [`SWEEP_BATCH`] as `batch_steps`.
     pub(super) fn sweep(&mut self, tick: bool, created: u64, batch_steps: u64) {
         if tick && self.state.level.has_statements() {
             self.drop_empty_books();
         }
         let state = &mut self.state;
+        state.withdrawals.sweep(state.now);
         if !state.report_ids.is_empty() {
             state.report_ids.sweep(state.now, state.account_clock().today.seconds(), state.free_counters());
         }

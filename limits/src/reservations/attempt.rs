@@ -30,7 +30,7 @@ impl Ledger<'_> {
         let now = self.state.now;
         // Before the revision is compared: the request may have been admitted by older policies.
         let repeated = key.and_then(|key| self.state.reservations.repeat(key, now));
-        if let Some(outcome) = repeated.or_else(|| self.stale(nonce)).or_else(|| self.refusal(attempt)) {
+        if let Some(outcome) = repeated.or_else(|| self.stale_attempt(*key, nonce)).or_else(|| self.refusal(attempt)) {
             return Outcome::Reservation(outcome);
         }
         let timeout_ns = self.timeout_ns(charges);
@@ -89,12 +89,6 @@ impl Ledger<'_> {
         Outcome::Reservation(ReservationOutcome::Attempted(attempted))
     }
 
-    /// The refusal of a request with an unknown key, if that key may have been forgotten.
-    pub(super) fn stale(&self, nonce: Option<Nonce>) -> Option<ReservationOutcome> {
-        let now = self.state.now;
-        nonce.filter(|nonce| !nonce.is_valid(now)).map(|_| ReservationOutcome::StaleNonce(Nonce::at(now)))
-    }
-
     /// The outcome if the request needs a record for which there is no memory, or its owner has too many.
     pub(super) fn refusal(&self, Attempt { charges, key, reserve, owner, .. }: &Attempt) -> Option<ReservationOutcome> {
         let id = key.map(|key| key.id).or(reserve.map(|reserve| reserve.reservation.0))?;
@@ -125,7 +119,8 @@ impl Ledger<'_> {
     pub(super) fn keep_answer(&mut self, key: RequestKey, charges: &[Charge], attempted: &Attempted, uses_quota: bool) {
         let now = self.state.now;
         if !self.state.level.labels_stored_answers() {
-            return self.state.reservations.keep_answer(key, attempted.clone(), None, now);
+            self.state.reservations.keep_answer(key, attempted.clone(), None, now);
+            return;
         }
         let is_needed = uses_quota || attempted.hits < 0 || attempted.reservation.is_some();
         let is_read = attempted.hits == 0 && !charges.is_empty() && !charges.iter().any(Charge::names_costs);
@@ -158,7 +153,10 @@ impl Ledger<'_> {
             .unzip();
         let kept =
             Attempted { revision: table.revision(), decision: Decision { admitted: true, limits }, ..*attempted };
-        self.state.reservations.keep_answer(key, kept, Some(labels.into()), now);
+        let earlier = self.state.reservations.keep_answer(key, kept, Some(labels.into()), now);
+        if let Some(earlier) = earlier.filter(|_| self.state.level.detaches_reused_ids()) {
+            self.state.reservations.change_times(earlier, |reservation| reservation.request = None);
+        }
     }
 
     /// Gives a request a place in the queue for slots if only slots are missing, and otherwise takes its place away.

@@ -107,13 +107,13 @@ impl Ledger<'_> {
         let now = self.state.now;
         let is_charged = ending.uses_quota();
         let mut uses_quota = false;
-        let mut request = None;
+        let mut had_charges = false;
         let is_settled = !matches!(ending, Ending::Released);
         in_accounts.finish(self.state, is_settled, |state| {
             state.reservations.change_charges(id, |reservation, charges| {
                 reservation.ending = Some(ending);
                 reservation.end = reservation.end.min(now);
-                request = reservation.request;
+                had_charges = !charges.is_empty();
                 for charge in charges.drain(..) {
                     if charge.algorithm == Algorithm::Concurrency {
                         state.slot_queues.freed(charge.counter, now);
@@ -124,8 +124,7 @@ impl Ledger<'_> {
             });
         });
         if !uses_quota && self.state.level.limits_records_without_quota() && self.full(id.0, false).is_some() {
-            self.state.reservations.forget(id);
-            request.and_then(|request| self.state.reservations.remove_record(request));
+            self.forget_early(id, had_charges);
         }
     }
 

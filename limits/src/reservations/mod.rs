@@ -4,10 +4,12 @@
 //! the `ReservationTable` what it added to each counter. `lifetime` renews a reservation without touching a counter.
 //! `settlement` refunds or charges the difference. If nobody settles, the leader writes an entry at the expiry.
 //! `reporting` is `attempt` for a report, whose `id` an account remembers for much longer.
+//! `delayed` refuses the copies of a request that arrive too late.
 
 mod attempt;
 mod blocking;
 mod charging;
+mod delayed;
 mod leasing;
 mod legacy;
 mod lifetime;

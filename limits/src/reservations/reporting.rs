@@ -29,7 +29,7 @@ impl Ledger<'_> {
             return outcome;
         }
         let timing = self.timing(charges);
-        if let Some(refusal) = self.stale(nonce).or_else(|| self.state.report_ids.refusal(*key, timing)) {
+        if let Some(refusal) = self.stale_report(*key, nonce).or_else(|| self.state.report_ids.refusal(*key, timing)) {
             return Outcome::Reservation(refusal);
         }
         // What an account may take needs no idempotency record.
@@ -44,6 +44,15 @@ impl Ledger<'_> {
         let uses_quota = self.writes.uses_quota();
         let mut written = charges.iter().flat_map(|charge| &charge.counters).filter_map(|id| self.writes.charged(*id));
         let has_account = written.any(|counter| matches!(counter.layout, CounterLayout::Account(_)));
+        // A nonce promises that no copy is charged again, which needs a record.
+        if nonce.is_some()
+            && uses_quota
+            && !has_account
+            && let Some(full) = self.full(key.id, true)
+        {
+            self.writes.clear();
+            return Outcome::Reservation(full);
+        }
         self.charge(charges, if let Outcome::Decided(decision) = &outcome { Ok(decision) } else { Err(&outcome) });
         let Outcome::Decided(decision) = outcome else { return outcome };
         self.announce_thresholds();

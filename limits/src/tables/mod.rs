@@ -18,3 +18,4 @@ pub mod statements;
 pub mod text_hash;
 pub mod variants;
 pub mod views;
+pub mod withdrawals;

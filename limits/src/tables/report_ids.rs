@@ -17,6 +17,7 @@ use crate::base::date::{Date, SpentAt};
 use crate::base::domain_memory::domain_of;
 use crate::base::time::ClusterTime;
 use crate::log::command::RequestKey;
+use crate::log::nonce::Nonce;
 use crate::log::outcome::ReservationOutcome;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -211,6 +212,12 @@ impl<const YOUNG_MAX: u64> ReportIds<YOUNG_MAX> {
         found.or(taken)
     }
 
+    /// Whether the domain of a key has had no room for an id that was stored at the time of this nonce, or later.
+    pub fn has_forgotten_since(&self, key: RequestKey, nonce: Nonce) -> bool {
+        let second = self.of_domain(domain_of(key.id)).and_then(|ids| ids.forgotten);
+        second.is_some_and(|second| nonce <= Nonce::at(ClusterTime(u64::from(second) * SECOND_NS)))
+    }
+
     /// The outcome of a new report whose time could let it count twice.
     pub fn refusal(&self, key: RequestKey, Timing { time, today, .. }: Timing) -> Option<ReservationOutcome> {
         let time = time?;
@@ -359,6 +366,8 @@ mod tests {
         };
         assert_eq!((known(&ids, 1), known(&ids, 2)), (vec![0, 1, 2], (13..20).collect()));
         assert_eq!([1, 2].map(|domain| ids.of_domain(domain).unwrap().horizon_seconds(at(21))), [KEPT_SECONDS, 7]);
+        let is_stale = |(domain, nonce)| ids.has_forgotten_since(key(domain, 12), Nonce(nonce));
+        assert_eq!([(2, 14_000), (2, 14_001), (1, 1)].map(is_stale), [true, false, false]);
 
         ids.insert(key(1, 3), Timing::default(), at(21), 0);
         ids.sweep(at(21), 0, 0);

@@ -9,11 +9,15 @@ use crate::base::settings::Settings;
 use crate::base::step_count;
 use crate::base::time::ClusterTime;
 use crate::locks::{Acquire, LOCK_WAITERS_MAX, LockCommand, LockName, LockOutcome, OWNER_LOCKS_MAX, OwnerStatus, Wait};
-use crate::log::command::{Attempt, Command, RequestKey, ReservationCommand, ReservationId, Reserve};
+use crate::log::command::{
+    Attempt, AttemptKind, Command, PolicyChange, RequestKey, ReservationCommand, ReservationId, Reserve,
+};
+use crate::log::nonce::Nonce;
 use crate::log::outcome::{Outcome, ReservationOutcome};
 use crate::machine::StateMachine;
+use crate::policy::accounts::AccountOptions;
 use crate::policy::request::Request;
-use crate::policy::{Algorithm, Enforcement, Policy};
+use crate::policy::{Algorithm, Enforcement, Limit, OnExpiry, Owner, Policy};
 use crate::reservations::tests::ten_seconds;
 use crate::tables::reservation_table::RESERVATIONS_BYTES_MAX;
 
@@ -167,6 +171,63 @@ fn what_uses_no_quota_gets_only_half_of_the_memory_and_a_domain_only_its_share()
     assert_eq!(send(&mut world, 1 << 64, 0, &client("a", 1)), (false, 1), "other domains are not affected");
     world.settle(1001, 1);
     assert_eq!(send(&mut world, 6, 0, &client("a", 1)), (false, 1));
+}
+
+#[test]
+fn copy_of_a_refunded_reservation_is_refused_although_its_record_had_no_room() {
+    let mut world = wide_world(Algorithm::FixedWindow);
+    fill(world.pass(SECOND), 2);
+    let nonce = Nonce::at(ClusterTime(world.now));
+    let send = |world: &mut World, id: u128, nonce| {
+        let attempt = Attempt { key: key(id), reserve: Some(ten_seconds(id)), ..world.attempt_of("a", 1) };
+        let command = ReservationCommand::AttemptWithNonce(Box::new(attempt), AttemptKind::Immediate, nonce);
+        matches!(world.reservation(command), ReservationOutcome::Attempted(_))
+    };
+    assert!(send(&mut world, 1, nonce));
+    world.pass(SECOND).settle(1, 0);
+    assert_eq!(
+        [(1, nonce), (2, nonce), (1, Nonce(nonce.0 + 1))].map(|(id, it)| send(&mut world, id, it)),
+        [false, true, true]
+    );
+}
+
+#[test]
+fn report_with_a_nonce_is_refused_if_nothing_can_remember_it() {
+    let mut world = wide_world(Algorithm::FixedWindow);
+    fill(world.pass(SECOND), 1);
+    // A report without tokens writes no account.
+    let credit = Limit { unit: Some("tokens".into()), ..limit("credit", Algorithm::Balance, 0, 0) };
+    let mut billed = Policy { limits: vec![credit], ..policy("billed") };
+    billed.options.accounts = Some(AccountOptions::default());
+    world.set_date("2027-03-30T12:00:00Z");
+    world.change(PolicyChange::Put(Owner::Api, vec![billed]));
+    let mut report = client("a", 1);
+    report.descriptors[0].is_report = true;
+    let attempt = Box::new(Attempt { key: key(1), ..world.attempt_for(&report) });
+    let nonce = Nonce::at(ClusterTime(world.now));
+    let before = world.remaining("a");
+    let outcome = world.reservation(ReservationCommand::AttemptWithNonce(attempt.clone(), AttemptKind::Report, nonce));
+    assert!(matches!(outcome, ReservationOutcome::Full { .. }), "{outcome:?}");
+    assert_eq!(world.remaining("a"), before);
+    assert!(matches!(world.reservation(ReservationCommand::Report(attempt)), ReservationOutcome::Attempted(_)));
+}
+
+#[test]
+fn reservation_that_expires_late_leaves_the_next_request_with_its_id_its_record() {
+    let mut policy = of(Algorithm::FixedWindow, 1_000_000, DAY);
+    policy.options.on_expiry = OnExpiry::Refund;
+    let mut world = world(policy);
+    let reserve = |world: &World, id: u128, reservation| Attempt {
+        key: key(id),
+        reserve: Some(ten_seconds(reservation)),
+        ..world.attempt_of("a", 1)
+    };
+    let commands = (1..=3000).map(|id| ReservationCommand::Attempt(Box::new(reserve(&world, id, id))).into()).collect();
+    world.send(commands);
+    let [first, copy] = [4000, 4001].map(|reservation| reserve(&world, 3000, reservation));
+    let granted = world.pass(71 * SECOND).attempt(first).reservation;
+    (0..8).for_each(|_| world.tick());
+    assert_eq!(world.attempt(copy).reservation, granted);
 }
 
 #[test]

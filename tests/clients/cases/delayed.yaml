@@ -1,4 +1,4 @@
-# The relay delivers the first attempt of a call after the cluster has forgotten its id, which takes a minute.
+# The relay delivers the first attempt of a call late: after its retry was denied, or after the minute for which its id is kept.
 cluster: three nodes
 mostlyWaits: true
 cases:
@@ -48,3 +48,38 @@ cases:
   - relay: {thaw: follower-1}
   - until: {staleNonces: 1}
   - *charged_once
+
+- name: a check is not charged after its retry was denied
+  client: *two
+  steps:
+  - &use_up {reserve: {hits: 10}, as: all, expect: {admitted: true, remaining: 0}}
+  - sent:
+  - relay: {first: follower-1}
+  - relay: {freeze: follower-1}
+  - {check: {exactlyOnce: true}, expect: {admitted: false, unavailable: false}}
+  - &give_back {settle: {reservation: $all.n, hits: 0}}
+  - relay: {thaw: follower-1}
+  - until: {staleNonces: 1}
+  - &uncharged {check: {hits: 0}, expect: {remaining: 10}}
+
+- name: a denied request can be sent again with its id
+  client: *two
+  steps:
+  - *use_up
+  - relay: {lose: 1}
+  - {check: {id: $key}, expect: {admitted: false, unavailable: false}}
+  - *give_back
+  - {check: {id: $key}, expect: {admitted: true, remaining: 9}}
+
+- name: a reservation is not charged after its retry was denied
+  client: *two
+  steps:
+  - *use_up
+  - sent:
+  - relay: {first: follower-1}
+  - relay: {freeze: follower-1}
+  - {reserve: {hits: 5}, expect: {error: {kind: denied, decision: {unavailable: false}}}}
+  - *give_back
+  - relay: {thaw: follower-1}
+  - until: {staleNonces: 1}
+  - *uncharged

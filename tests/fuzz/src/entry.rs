@@ -100,9 +100,10 @@ impl Entry {
         let mut entry = Self::with_policy(policy);
         entry.check("free", 3);
         entry.send(ReservationCommand::WaitingAttempt(Box::new(entry.attempt("free", 1, false))).into());
-        let key = Some(entry.state.rules().request_key("client", "default", "1", b""));
-        let attempt = Box::new(Attempt { key, ..entry.attempt("free", 1, false) });
+        let key = entry.state.rules().request_key("client", "default", "1", b"");
+        let attempt = Box::new(Attempt { key: Some(key), ..entry.attempt("free", 1, false) });
         entry.send(ReservationCommand::AttemptWithNonce(attempt, AttemptKind::Waiting, Nonce(1)).into());
+        entry.send(ReservationCommand::Withdraw(key, Nonce(1)).into());
         entry.check("free", 1);
         entry
     }

@@ -104,7 +104,7 @@ fn log_of_each_feature_level_leads_to_the_recorded_states() {
 fn log_of_level_6_has_blocks_waiting_attempts_nonces_templates_and_keyless_policies() {
     let log = fs::read(path(EVERYDAY)).unwrap();
     let mut machine = StateMachine::default();
-    let mut missing = vec!["WaitingAttempt", "AttemptWithNonce", "Template", "count_by: []"];
+    let mut missing = vec!["WaitingAttempt", "AttemptWithNonce", "Withdraw", "Template", "count_by: []"];
     let mut has_block = false;
     for (batch, _) in records(&log) {
         let text = format!("{batch:?}");
@@ -132,5 +132,5 @@ fn log_of_a_released_level_is_unchanged_and_cannot_be_recorded() {
 #[test]
 #[ignore = "writes a file; run it after a deliberate change of the level that is not released yet"]
 fn record_the_log_of_the_latest_level() {
-    fs::write(path_to_record(LATEST).unwrap(), record(setting("FIRST", 5), LATEST, ENTRIES)).unwrap();
+    fs::write(path_to_record(LATEST).unwrap(), record(setting("FIRST", 6), LATEST, ENTRIES)).unwrap();
 }

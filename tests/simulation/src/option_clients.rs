@@ -117,10 +117,17 @@ async fn attempt(run: &Run, generator: &mut Generator) {
         (generator.request(hits), generator.happens(25), generator.happens(50));
     let nonce = any_nonce(run, generator);
     let mut reserved = None;
-    for _ in 0..=u8::from(has_key) {
+    for copy in 0..=u8::from(has_key) {
         let Some(running) = any_running(run) else { return };
         let key = has_key.then(|| running.node.rules().request_key("client", DOMAIN, &id, b""));
-        let options = AttemptOptions { is_partial, key, nonce, reservation: reservation.clone(), is_patient: false };
+        let options = AttemptOptions {
+            is_partial,
+            key,
+            nonce,
+            is_retry: copy > 0,
+            reservation: reservation.clone(),
+            is_patient: false,
+        };
         let answer =
             call(run, &running, "attempt", running.node.limiter().attempt(&request, options, LARGE_DEADLINE)).await;
         if let Some(Ok(AttemptVerdict { reservation: Some((id, _)), .. })) = answer {

@@ -33,6 +33,7 @@ use crate::tables::report_ids::{ReportIds, StoredReportIds};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations, StoredSpendings};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
 use crate::tables::statements::{Deletions, Statements};
+use crate::tables::withdrawals::{StoredWithdrawals, Withdrawals};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Header {
@@ -74,6 +75,8 @@ pub(super) struct HeaderAdditions {
     deletions: Deletions,
     #[serde(skip)]
     history: StoredHistory,
+    #[serde(skip)]
+    withdrawals: StoredWithdrawals,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -161,6 +164,7 @@ impl Header {
                 added.exact.reservations,
                 added.accounts.spendings,
             )?,
+            withdrawals: Withdrawals::from_stored(added.withdrawals),
             slot_queues: SlotQueues::from_stored(added.slot_queues)?,
             counters,
             register,
@@ -218,6 +222,7 @@ pub(super) fn encode_header(state: &ReplicatedState, version: u8) -> Vec<u8> {
         header = codec::append(header, &state.members.replaced());
         header = codec::append(header, &state.statements.deletions);
         header = codec::append(header, &state.overrides.history().to_stored());
+        header = codec::append(header, &state.withdrawals.to_stored());
     }
     header
 }
@@ -243,6 +248,7 @@ pub(super) fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, Header
         (added.replaced_member, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
         (added.deletions, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
         (added.history, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        (added.withdrawals, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

@@ -152,22 +152,23 @@ impl ReservationTable {
         }
     }
 
-    /// Keeps an answer for a minute, or until its reservation is forgotten.
+    /// Keeps an answer for a minute, or until its reservation is forgotten. Returns the reservation of the answer that it replaces.
     pub fn keep_answer(
         &mut self,
         key: RequestKey,
         attempted: Attempted,
         labels: Option<Arc<[LimitLabel]>>,
         now: ClusterTime,
-    ) {
+    ) -> Option<ReservationId> {
         let reservation = attempted.reservation.and_then(|(id, _)| self.get(id));
         let until = reservation.map_or(now.after(KEPT_NS), |reservation| reservation.forgotten_at());
         // The time of an earlier one can be over, although it is not forgotten yet.
-        self.remove_record(key.id);
+        let replaced = self.remove_record(key.id);
         self.insert_record(
             key.id,
             IdempotencyRecord { fingerprint: key.fingerprint, attempted: attempted.into(), until, labels },
         );
+        Some(replaced?.attempted.reservation?.0)
     }
 
     /// Keeps a reservation in force for `ttl_ns`. Its cost does not depend on the charges.

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckAnswer, CheckBody, CheckRequest, ErrorBody, PlainChecks};
-use quorate_limits::{Nonce, OnUnavailable, Request};
+use quorate_limits::{OnUnavailable, Request};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
@@ -16,6 +16,7 @@ use super::check_json::{Granted, allowed, bounded, is_valid, respond, status_of,
 use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
+use super::nonce::SentNonce;
 use super::{BODY_BYTES_MAX, CHECK_BODY_BYTES_MAX, HttpState, SharedHttpState, answer, combined, holds};
 use crate::access::Sender;
 use crate::half_close::{Connection, SharedStream};
@@ -76,7 +77,7 @@ async fn check_parsed(
     sender: &Sender,
     connection: Connection,
     key: IdempotencyKey,
-    nonce: Option<Nonce>,
+    nonce: Option<SentNonce>,
     body: &[u8],
     timeout: Timeout,
 ) -> HandlerResult {
@@ -90,7 +91,12 @@ async fn check_parsed(
         CheckRequest::Combined(_) if key.is_present() => {
             Err(bad_request("Idempotency-Key cannot name several checks; give each of `requests` its own id"))
         }
-        CheckRequest::Combined(bodies) => Ok(combined::check(http_state, sender, bodies, nonce, timeout).await),
+        CheckRequest::Combined(_) if nonce.is_some_and(|sent| sent.is_retry) => {
+            Err(bad_request("Quorate-Nonce cannot have ;retry for several checks; send each retry by itself"))
+        }
+        CheckRequest::Combined(bodies) => {
+            Ok(combined::check(http_state, sender, bodies, nonce.map(|sent| sent.nonce), timeout).await)
+        }
     }
 }
 
@@ -99,7 +105,7 @@ async fn check_one(
     sender: &Sender,
     connection: &Connection,
     check: CheckBody,
-    nonce: Option<Nonce>,
+    nonce: Option<SentNonce>,
     timeout: Timeout,
 ) -> HandlerResult {
     if let Err(denied) = sender.check_domain(&check.domain) {

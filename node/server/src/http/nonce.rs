@@ -18,21 +18,37 @@ const NAME: HeaderName = HeaderName::from_static("quorate-nonce");
 pub enum NonceHeader {
     Absent,
     Invalid,
-    Given(Nonce),
+    Given(SentNonce),
+}
+
+#[derive(Clone, Copy)]
+pub struct SentNonce {
+    pub nonce: Nonce,
+    /// Whether an earlier copy of the request may have been charged, or may still be.
+    pub is_retry: bool,
+}
+
+impl SentNonce {
+    fn parse(text: &str) -> Option<Self> {
+        let (number, parameter) =
+            text.split_once(';').map_or((text, None), |(number, rest)| (number, Some(rest.trim())));
+        let nonce = Nonce(number.parse().ok()?);
+        parameter.is_none_or(|it| it == "retry").then_some(Self { nonce, is_retry: parameter.is_some() })
+    }
 }
 
 impl NonceHeader {
     pub fn of(headers: &HeaderMap) -> Self {
         let Some(value) = headers.get(NAME) else { return Self::Absent };
-        value.to_str().ok().and_then(|text| text.parse().ok()).map_or(Self::Invalid, |it| Self::Given(Nonce(it)))
+        value.to_str().ok().and_then(SentNonce::parse).map_or(Self::Invalid, Self::Given)
     }
 
-    pub(super) fn nonce(self) -> Result<Option<Nonce>, BadRequest> {
+    pub(super) fn nonce(self) -> Result<Option<SentNonce>, BadRequest> {
         match self {
             Self::Absent => Ok(None),
-            Self::Invalid => {
-                Err(bad_request("the header Quorate-Nonce is not a number; give a nonce from a response, or 0"))
-            }
+            Self::Invalid => Err(bad_request(
+                "the header Quorate-Nonce is not valid; give 0 or a nonce from a response, and only ;retry after it",
+            )),
             Self::Given(nonce) => Ok(Some(nonce)),
         }
     }
@@ -40,7 +56,7 @@ impl NonceHeader {
     /// Adds a later nonce to a response, so that a busy client is never refused. A client without one must get it from a
     /// refusal, which comes from the leader: this node may be far behind.
     pub(super) fn renew(self, http_state: &HttpState, mut response: Response<Body>) -> Response<Body> {
-        if let Self::Given(sent) = self
+        if let Self::Given(SentNonce { nonce: sent, .. }) = self
             && sent != Nonce::MISSING
             && let Some(later) = http_state.node.limiter().nonce().filter(|own| *own > sent)
         {
@@ -60,8 +76,8 @@ impl<S: Send + Sync> FromRequestParts<S> for NonceHeader {
 
 /// The response to a request whose nonce is not valid.
 pub(super) fn refuse_stale(current: Nonce) -> Response<Body> {
-    let text = "this request has no nonce from the last minute; nothing was changed. Send it again with this nonce, unless \
-                an earlier copy may have been charged";
+    let text = "this request has no valid nonce; nothing was changed. Send it again with this nonce, unless an \
+                earlier copy may have been charged";
     answer::json(
         StatusCode::CONFLICT,
         &ErrorBody { nonce: Some(current.0), ..ErrorBody::new(ErrorCode::StaleNonce, text) },

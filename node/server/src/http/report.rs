@@ -39,7 +39,7 @@ async fn charge(
     body: &[u8],
 ) -> HandlerResult {
     let since = Instant::now();
-    let nonce = nonce.nonce()?;
+    let nonce = nonce.nonce()?.map(|sent| sent.nonce);
     let body = parse_body::<ReportBody>(body).map_err(bad_request)?;
     let time = body.time.as_deref().map(parse_time).transpose().map_err(bad_request)?;
     let check = key.add_to(CheckBody::from(body));

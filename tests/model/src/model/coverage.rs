@@ -29,6 +29,10 @@ pub enum Event {
     /// A request is refused for its nonce, after one of its copies was charged or before.
     LateCopy,
     StaleFirstCopy,
+    /// A request is refused although its nonce is valid, because it was withdrawn.
+    WithdrawnCopy,
+    /// A withdrawal finds its request admitted.
+    LateWithdrawal,
 }
 
 impl Event {
@@ -39,7 +43,7 @@ impl Event {
         Self::PlanForgotten,
         Self::CreditCoversPart,
     ];
-    pub const OF_LOCKOUTS: [Self; 15] = [
+    pub const OF_LOCKOUTS: [Self; 17] = [
         Self::Block,
         Self::ShadowBlock,
         Self::BlockWithoutHits,
@@ -55,6 +59,8 @@ impl Event {
         Self::TemplateDisplacesFallback,
         Self::LateCopy,
         Self::StaleFirstCopy,
+        Self::WithdrawnCopy,
+        Self::LateWithdrawal,
     ];
 }
 

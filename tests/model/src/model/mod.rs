@@ -123,6 +123,8 @@ pub struct Model {
     reports: Vec<Report>,
     /// The id and the nonce of each request that was charged with one. They are never forgotten.
     charged_with_nonce: BTreeSet<(u128, Nonce)>,
+    /// The latest nonce with which each id was withdrawn. They are never forgotten.
+    withdrawn: BTreeMap<u128, Nonce>,
     waiters: Vec<Waiter>,
     /// Until when the node of all waiters is known to be alive. Only then do they block others for certain.
     heard_until: u64,

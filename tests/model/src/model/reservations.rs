@@ -108,6 +108,7 @@ impl Model {
             ReservationCommand::AttemptWithNonce(attempt, kind, nonce) => {
                 return self.attempt_with_nonce(attempt, *kind, *nonce, outcome);
             }
+            ReservationCommand::Withdraw(key, nonce) => return self.withdraw(*key, *nonce, outcome),
             ReservationCommand::Lease(lease) => {
                 let ReservationOutcome::Leased(leased) = outcome else { return unexpected(command, outcome) };
                 return self.lease(lease, leased);

@@ -7,13 +7,14 @@ use quorate_limits::{
     AccountCommand, AccountOutcome, AccountPeriod, AccountPosition, Acquire, Attempt, AttemptKind, Attempted, Batch,
     Charge, ClusterTime, Command, Consistency, Costs, Date, Descriptor, Event, Lease, LockCommand, LockName,
     LockOutcome, LockQuery, Matched, Nonce, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part,
-    PartOutcome, PeriodSpan, Policy, PolicyChange, PolicyName, QuotaOverride, Request, RequestKey, ReservationCommand,
+    PartOutcome, PeriodSpan, Policy, PolicyChange, PolicyName, QuotaOverride, Request, ReservationCommand,
     ReservationId, ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
 };
 
 use super::accounts::hidden;
 use super::answer::{Answer, period};
 use super::author::named;
+use super::late_copies;
 use super::step::{Name, Step};
 use crate::client_of;
 use crate::generator::{PATH_KEY, PLAIN_PATH, make_everyday_valid};
@@ -364,11 +365,10 @@ impl Cluster {
             }
             (Step::Forget(policy, client), _) => Command::Account(AccountCommand::Forget { policy, client }),
             (Step::Reserve { name, ttl_ns, owner, has_id, partial, .. }, _) => {
-                let id = self.machine.rules().id_in(DOMAIN, name | 1 << 63);
-                let key = has_id.then_some(RequestKey { id, fingerprint: 0 });
+                let key = has_id.then(|| late_copies::key_of(self, name));
                 let reserve = Some(Reserve { reservation, ttl_ns, slots: 1, wait_ns: 0 });
                 let attempt = Box::new(Attempt { revision, charges, partial, key, reserve, owner });
-                ReservationCommand::of_attempt(attempt, AttemptKind::Immediate, self.nonce).into()
+                ReservationCommand::of_attempt(attempt, AttemptKind::Immediate, self.nonce.filter(|_| has_id)).into()
             }
             (Step::Lease { .. }, _) if is_leased => {
                 ReservationCommand::Lease(Box::new(Lease { reservation, revision, charges })).into()
@@ -577,7 +577,7 @@ impl Cluster {
         self.apply(Vec::new());
     }
 
-    fn send(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
+    pub fn send(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
         self.sequence += 1;
         let (session, commands) = (SessionId::of(1, RUN, 1), Arc::new(commands));
         match self.apply(vec![Part::Commands { session, sequence: self.sequence, commands }]).remove(0) {

@@ -44,7 +44,7 @@ enum Relation {
     Accounts,
     /// A counter goes soon after it has stopped counting.
     Memory,
-    /// A valid nonce changes no answer, and neither does a copy of an admitted request with it, however late.
+    /// A valid nonce changes no answer, and neither does a copy of an admitted or withdrawn request with it, however late.
     LateCopies,
 }
 

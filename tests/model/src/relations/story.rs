@@ -105,7 +105,7 @@ fn sentence(step: &Step) -> String {
             format!("move the date {} by {}", if *by_ns < 0 { "back" } else { "ahead" }, Span(by_ns.unsigned_abs()))
         }
         Step::DateGoesBack(by_ns) => format!("the date is {} behind, until the next request", Span(*by_ns)),
-        Step::LateCopy(choice) => format!("a copy of admitted reservation {choice}, modulo their number, arrives"),
+        Step::LateCopy(choice) => format!("a copy of decided reservation {choice}, modulo their number, arrives"),
         Step::Restart => "restart from a snapshot".to_owned(),
         Step::Backup => "back up".to_owned(),
         Step::Restore { clock_error_ns: 0 } => "restore".to_owned(),

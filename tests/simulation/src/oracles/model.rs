@@ -85,7 +85,9 @@ impl ModelCheck {
                 | ReservationCommand::Find(reservation),
             ) => (self.reservations.contains(reservation), None),
             Command::Lock(LockCommand::RenewOwner { domain, .. }) => (**domain == *DOMAIN, None),
-            Command::ChangeOverrides(_) | Command::Key(_) => (true, None),
+            Command::Reservation(ReservationCommand::Withdraw(..)) | Command::ChangeOverrides(_) | Command::Key(_) => {
+                (true, None)
+            }
             Command::Lock(_)
             | Command::Account(_)
             | Command::ChangePolicies(_)

@@ -15,6 +15,7 @@ use super::action::{Action, Operation, Patience, UnmatchedAttempt};
 use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::Evaluated;
 use super::waiting::Waiter;
+use super::withdrawal::Retry;
 use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict, nanos};
 
 /// What an attempt asks for, in addition to the request itself.
@@ -24,6 +25,8 @@ pub struct AttemptOptions {
     pub is_partial: bool,
     pub key: Option<RequestKey>,
     pub nonce: Option<Nonce>,
+    /// An earlier copy with the same key and nonce got no response. After a denial, it is not charged.
+    pub is_retry: bool,
     pub reservation: Option<Reservation>,
     /// Wait the whole deadline even in an outage. A caller that repeats the request elsewhere when it times out may get a
     /// decision there, while it would accept an admission without one.
@@ -85,6 +88,8 @@ impl<P: Platform> Limiter<P> {
     ) -> AttemptResult {
         let reserves = options.reservation.is_some();
         let patience = if options.is_patient || reserves { Patience::WholeDeadline } else { Patience::UntilOutage };
+        let retry = options.key.zip(options.nonce).filter(|(_, nonce)| options.is_retry && *nonce != Nonce::MISSING);
+        let retry = retry.map(|(key, nonce)| Retry { key, nonce, began: P::now(), time: wait + deadline });
         let Some(attempt) = self.new_attempt(request, options).await? else {
             return Ok(Err(ReservationOutcome::NotYet));
         };
@@ -98,6 +103,9 @@ impl<P: Platform> Limiter<P> {
         } else {
             Box::pin(Waiter::new(self, request, &attempt, wait).run(patience, deadline)).await?
         };
+        if let Some(retry) = retry {
+            answer = Box::pin(self.withdraw_if_denied(request, retry, answer)).await?;
+        }
         if let Ok(AttemptVerdict { verdict, .. }) = &mut answer {
             verdict.note(&self.usage, request);
             if !verdict.admitted && (reserves || !wait.is_zero()) {

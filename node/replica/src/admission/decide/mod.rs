@@ -18,6 +18,7 @@ mod round;
 mod sending;
 mod undecided;
 mod waiting;
+mod withdrawal;
 
 use std::mem;
 use std::sync::Arc;

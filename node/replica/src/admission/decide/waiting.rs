@@ -10,13 +10,14 @@ use std::time::Duration;
 use futures::future;
 use openraft_rt::Instant as _;
 use quorate_limits::feature_level::EVERYDAY;
-use quorate_limits::{Attempt, AttemptKind, Costs, Matched, Nonce, OnUnavailable, Request, Reserve, Rules};
+use quorate_limits::{Attempt, AttemptKind, Costs, Matched, Nonce, Request, Reserve, Rules};
 use quorate_node_platform::{Instant, Platform};
 use tokio::sync::Notify;
 
 use super::action::{Action, Operation, Patience, UnmatchedAttempt};
 use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::{Deadline, Evaluated, Round};
+use super::undecided::fails_open;
 use crate::admission::verdict::queue_keys;
 use crate::admission::wait::{Awaited, Queue, QueuePosition, WaitingClient};
 use crate::admission::{Consistency, LimitReport, Limiter, Unavailable, UnavailableReason, Verdict, nanos};
@@ -64,16 +65,17 @@ impl<'a, P: Platform> Waiter<'a, P> {
         let limiter = self.limiter;
         let _counted = self.attempt.reserve.is_none().then(|| limiter.waiters.count_check());
         self.place = self.queue_of_others().map(|queue| limiter.turns.join(queue));
-        let mut last_denial = None;
+        let mut was_denied = false;
         loop {
-            if let Some(verdict) = self.wait_for_turn(deadline).await? {
+            let denial = self.wait_for_turn(deadline).await?;
+            if let Some(verdict) = denial.or_else(|| was_denied.then(|| self.final_denial()).flatten()) {
                 return Ok(Ok(AttemptVerdict { verdict, hits: 0, reservation: None, is_queued: false }));
             }
             let sent = P::now();
             let answer = match self.send(patience, deadline).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(outcome)) => return Ok(Err(outcome)),
-                Err(unavailable) => return self.undecided(unavailable, last_denial),
+                Err(unavailable) => return Err(self.undecided(unavailable)),
             };
             let prospect = if answer.is_queued { WaitProspect::Slots } else { self.prospect(&answer.verdict) };
             let (queue, again) = match prospect {
@@ -95,7 +97,7 @@ impl<'a, P: Platform> Waiter<'a, P> {
                 let changes = future::select(matches_anew, Box::pin(self.until_freed(prospect)));
                 pause(limiter, again, future::select(pin!(self.called.notified()), changes)).await?;
             }
-            last_denial = Some(LastDenial { answer, sent });
+            was_denied = true;
         }
     }
 
@@ -122,16 +124,26 @@ impl<'a, P: Platform> Waiter<'a, P> {
         Ok(answer)
     }
 
-    /// A check does not fail open at a node that is stopping, nor while the cluster's last denial of it lasts.
-    fn undecided(&self, unavailable: Unavailable, last_denial: Option<LastDenial<P>>) -> AttemptResult {
+    /// A check does not fail open at a node that is stopping.
+    fn undecided(&self, unavailable: Unavailable) -> Unavailable {
         let reason = unavailable.reason;
-        if self.limiter.waiters.is_closed() {
-            // `Stopping` promises that nothing was charged.
-            return Err(if reason.may_have_taken_effect() { reason } else { UnavailableReason::Stopping }.into());
+        if !self.limiter.waiters.is_closed() {
+            return unavailable;
         }
-        let fails_open = self.attempt.reserve.is_none() && unavailable.on_unavailable == OnUnavailable::Allow;
-        let denial = last_denial.filter(|it| fails_open && it.lasts()).ok_or(unavailable)?;
-        Ok(Ok(denial.answer))
+        // `Stopping` promises that nothing was charged.
+        if reason.may_have_taken_effect() { reason } else { UnavailableReason::Stopping }.into()
+    }
+
+    /// This node's own denial of a check that fails open, once its wait has ended. If a last attempt got no answer, admitting the
+    /// check would lift its limit, and denying it could hide a charge.
+    fn final_denial(&self) -> Option<Verdict> {
+        if self.attempt.reserve.is_some() || !self.left().is_zero() || self.is_answered() {
+            return None;
+        }
+        let rules = self.limiter.consensus.state().rules();
+        let least = Some(self.least(&rules)).filter(|least| fails_open(&rules, &least.charges))?;
+        let denial = self.limiter.own_denial(&least)?;
+        Some(Verdict::new(rules, least, denial))
     }
 
     /// Returns a denial if the wait ends behind others.
@@ -248,18 +260,6 @@ impl<'a, P: Platform> Waiter<'a, P> {
         while terms(&rules) == before {
             rules = self.limiter.consensus.state().rules_other_than(&rules).await;
         }
-    }
-}
-
-struct LastDenial<P: Platform> {
-    answer: AttemptVerdict,
-    sent: Instant<P>,
-}
-
-impl<P: Platform> LastDenial<P> {
-    fn lasts(&self) -> bool {
-        let age = P::now().saturating_duration_since(self.sent);
-        self.answer.verdict.quotas().any(|it| it.exceeded && !it.shadow && it.retry.is_none_or(|retry| retry > age))
     }
 }
 

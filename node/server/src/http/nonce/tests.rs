@@ -41,7 +41,9 @@ async fn request_with_an_id_is_charged_once_and_only_with_a_valid_nonce() {
     let alone = at_level(quorate_limits::feature_level::LATEST).await;
     for path in ROUTES {
         let body = one_hit(path, Some(path));
-        assert_eq!(post(&alone, path, "soon", &body).await.status, 400);
+        for invalid in ["soon", "1;again", ";retry"] {
+            assert_eq!(post(&alone, path, invalid, &body).await.status, 400);
+        }
         assert_eq!(post(&alone, path, u64::MAX, &body).await.json()["code"], "stale_nonce");
         let refusal = post(&alone, path, 0, &body).await;
         assert_eq!((refusal.status.as_u16(), &refusal.json()["code"]), (409, &json!("stale_nonce")));
@@ -67,6 +69,20 @@ async fn nonce_of_a_combined_request_applies_to_its_checks_with_an_id() {
     assert_eq!((&responses[0]["status"], &responses[1]["status"]), (&json!(409), &json!(200)));
     let again = post(&alone, "/v1/check", &responses[0]["body"]["nonce"], &body).await.json();
     assert_eq!(again["responses"][0]["status"], 200);
+    assert_eq!(post(&alone, "/v1/check", "1;retry", &body).await.status, 400);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_denial_of_a_retry_refuses_further_copies() {
+    let alone = at_level(quorate_limits::feature_level::LATEST).await;
+    for path in ["/v1/check", "/v1/holds"] {
+        let mut body = one_hit(path, Some(path));
+        body["hits"] = json!(1_000_000);
+        let nonce = post(&alone, path, "0;retry", &body).await.json()["nonce"].take();
+        for (parameter, status) in [("", 429), ("", 429), ("; retry", 429), ("", 409), (";retry", 409)] {
+            assert_eq!(post(&alone, path, format!("{nonce}{parameter}"), &body).await.status, status);
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

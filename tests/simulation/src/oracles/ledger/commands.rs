@@ -103,9 +103,11 @@ impl Ledger {
 fn level_of(command: &Command) -> u32 {
     match command {
         Command::ChangeBindings(_) | Command::Staging(StagingCommand::StageBindings { .. }) => BINDINGS,
-        Command::Reservation(ReservationCommand::WaitingAttempt(_) | ReservationCommand::AttemptWithNonce(..)) => {
-            EVERYDAY
-        }
+        Command::Reservation(
+            ReservationCommand::WaitingAttempt(_)
+            | ReservationCommand::AttemptWithNonce(..)
+            | ReservationCommand::Withdraw(..),
+        ) => EVERYDAY,
         Command::ChangePolicies(change) if change.feature_level() >= EVERYDAY => EVERYDAY,
         _ if needs_invoices(command) => INVOICES,
         _ if needs_accounts(command) => ACCOUNTS,

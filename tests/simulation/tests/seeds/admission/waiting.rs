@@ -124,6 +124,23 @@ fn waiting_check_fails_open_only_once_its_denial_is_over() {
 }
 
 #[test]
+fn waiting_check_that_is_denied_in_an_outage_is_not_charged_afterwards() {
+    with_policies(&[failing_open(600)], async |cluster| {
+        let (reservation, _) = reserve(cluster, LEADER, 1, Duration::ZERO).await.unwrap().reservation.unwrap();
+        let outage = after(200, async {
+            cluster.world().cut_off(FOLLOWER);
+            let refund = ReservationCommand::Settle { reservation, hits: 0 };
+            cluster.node(LEADER).node.limiter().change_reservation(refund, DEADLINE).await.unwrap();
+        });
+        let (result, ()) = join!(check(cluster, FOLLOWER, 1, Duration::from_secs(2)), outage);
+        assert!(!result.unwrap().admitted);
+        cluster.world().network().heal();
+        sleep_ms(5000).await;
+        assert!(decide(cluster, LEADER, 1).await.admitted);
+    });
+}
+
+#[test]
 fn with_older_members_only_reservations_may_wait() {
     let old_builds = || WorldConfig { first_feature_level: INVOICES, ..cluster::config() };
     let report = run_scenario(0, None, old_builds, |run| async move {
