@@ -68,14 +68,16 @@ impl<'a, P: Platform> Waiter<'a, P> {
         let mut was_denied = false;
         loop {
             let denial = self.wait_for_turn(deadline).await?;
-            if let Some(verdict) = denial.or_else(|| was_denied.then(|| self.final_denial()).flatten()) {
+            // If the last attempt of a check that fails open got no answer, a denial could hide its charge. So it is not sent in vain.
+            let is_last = was_denied && self.left().is_zero();
+            if let Some(verdict) = denial.or_else(|| is_last.then(|| self.own_denial()).flatten()) {
                 return Ok(Ok(AttemptVerdict { verdict, hits: 0, reservation: None, is_queued: false }));
             }
             let sent = P::now();
             let answer = match self.send(patience, deadline).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(outcome)) => return Ok(Err(outcome)),
-                Err(unavailable) => return Err(self.undecided(unavailable)),
+                Err(unavailable) => return Err(self.undecided(unavailable, was_denied)),
             };
             let prospect = if answer.is_queued { WaitProspect::Slots } else { self.prospect(&answer.verdict) };
             let (queue, again) = match prospect {
@@ -124,20 +126,19 @@ impl<'a, P: Platform> Waiter<'a, P> {
         Ok(answer)
     }
 
-    /// A check does not fail open at a node that is stopping.
-    fn undecided(&self, unavailable: Unavailable) -> Unavailable {
+    /// A check does not fail open at a node that is stopping, nor while the cluster's denial of it lasts.
+    fn undecided(&self, unavailable: Unavailable, was_denied: bool) -> Unavailable {
         let reason = unavailable.reason;
-        if !self.limiter.waiters.is_closed() {
-            return unavailable;
+        if self.limiter.waiters.is_closed() {
+            // `Stopping` promises that nothing was charged.
+            return if reason.may_have_taken_effect() { reason } else { UnavailableReason::Stopping }.into();
         }
-        // `Stopping` promises that nothing was charged.
-        if reason.may_have_taken_effect() { reason } else { UnavailableReason::Stopping }.into()
+        if was_denied && self.own_denial().is_some() { reason.into() } else { unavailable }
     }
 
-    /// This node's own denial of a check that fails open, once its wait has ended. If a last attempt got no answer, admitting the
-    /// check would lift its limit, and denying it could hide a charge.
-    fn final_denial(&self) -> Option<Verdict> {
-        if self.attempt.reserve.is_some() || !self.left().is_zero() || self.is_answered() {
+    /// This node's own denial of a check that fails open.
+    fn own_denial(&self) -> Option<Verdict> {
+        if self.attempt.reserve.is_some() || self.is_answered() {
             return None;
         }
         let rules = self.limiter.consensus.state().rules();

@@ -124,6 +124,18 @@ fn waiting_check_fails_open_only_once_its_denial_is_over() {
 }
 
 #[test]
+fn denied_check_that_moves_up_in_an_outage_does_not_fail_open() {
+    with_policies(&[failing_open(600)], async |cluster| {
+        reserve(cluster, FOLLOWER, 1, Duration::ZERO).await.unwrap();
+        let outage = after(200, async { cluster.world().cut_off(FOLLOWER) });
+        let [short, long] = [2, 30].map(|seconds| check(cluster, FOLLOWER, 1, Duration::from_secs(seconds)));
+        let (short, long, ()) = join!(short, long, outage);
+        assert!(!short.unwrap().admitted);
+        assert_eq!(long.err().map(|it| it.on_unavailable), Some(OnUnavailable::Deny));
+    });
+}
+
+#[test]
 fn waiting_check_that_is_denied_in_an_outage_is_not_charged_afterwards() {
     with_policies(&[failing_open(600)], async |cluster| {
         let (reservation, _) = reserve(cluster, LEADER, 1, Duration::ZERO).await.unwrap().reservation.unwrap();
