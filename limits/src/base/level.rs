@@ -585,6 +585,12 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
+    /// Keys that a new account takes from another account of its client keep their age. Before, they seemed new, so a late report
+    /// could change the plan of the client's other accounts, but not of this one.
+    pub const fn inherits_age_of_keys(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
     /// Snapshots have version 6.
     pub const fn has_snapshot_version_6(self) -> bool {
         self.0 >= EVERYDAY

@@ -205,7 +205,11 @@ impl<'a> DecisionContext<'a> {
                 keys = Some(known.clone());
                 since = *known_since;
             } else {
+                let says_when = charge.time().is_some() && !own.is_empty();
                 keys = own.merged_with(known);
+                if keys.as_ref() == Some(known) && !says_when && self.level.inherits_age_of_keys() {
+                    since = *known_since;
+                }
             }
             selection = keys.as_ref().and_then(|keys| source.select(book, client, keys));
         }
@@ -217,6 +221,8 @@ impl<'a> DecisionContext<'a> {
             account.set_keys_revision(row.revision);
             if source.tests_other_keys() {
                 account.prepay_keys();
+                account.set_keys_since(since);
+            } else if self.level.inherits_age_of_keys() && keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
                 account.set_keys_since(since);
             }
         }

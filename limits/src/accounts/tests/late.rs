@@ -195,6 +195,24 @@ fn older_report_that_opens_the_account_of_a_new_limit_changes_no_plan() {
 }
 
 #[test]
+fn late_report_changes_the_plan_of_a_new_account_that_has_only_inherited_its_keys() {
+    for (level, keeps_free) in [(crate::base::level::INVOICES, 1), (LATEST, 0)] {
+        let mut policy = with_grace(0);
+        let mut world = world_of_level(level, policy.clone());
+        assert!(world.admits(&on_plan("free", tokens("a", 1))));
+        "other".clone_into(&mut policy.limits[0].name);
+        "other".clone_into(&mut policy.overrides[0].limits[0].name);
+        world.put(policy);
+        world.advance_to("2027-03-30T12:03:00Z").report_with_id("without plan", &report("a", 1));
+        world.report_at("2027-03-30T12:02:00Z", on_plan("pro", report("a", 1)));
+        let open = world.advance(SECOND).periods("a", PeriodSpan::Open);
+        let present = open.into_iter().filter(|it| !it.is_retired);
+        let free = present.filter(|it| it.terms.as_ref().unwrap().keys == AccountKeys::of([("plan", "free")]));
+        assert_eq!(free.count(), keeps_free, "level {level}");
+    }
+}
+
+#[test]
 fn ended_period_of_a_limit_that_returned_has_the_plan_of_the_latest_report() {
     let policy = with_grace(0);
     let mut renamed = policy.clone();

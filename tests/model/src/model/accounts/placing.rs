@@ -143,12 +143,13 @@ impl Accounts {
         let is_inherited = self.plain.remove(&id);
         ensure(is_inherited || inherited == 0, "a new account has used something", || format!("{inherited}"))?;
         let tests_keys = !model.remembered_keys(&model.policies[&line.key.0]).is_empty();
+        let has_keys = terms.keys.as_ref().is_some_and(|keys| !keys.is_empty());
         let account = Account {
             book: model.book_of(line).unwrap(),
             policy: model.policies[&line.key.0].name.clone(),
             client: line.client(),
             keys: terms.keys.clone(),
-            keys_since: if tests_keys { terms.since } else { 0 },
+            keys_since: if tests_keys || has_keys { terms.since } else { 0 },
             keys_revision: self.revisions[&line.key.0],
             periods: Vec::new(),
             reserved_credit: 0,

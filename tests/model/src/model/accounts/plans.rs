@@ -192,6 +192,8 @@ impl Accounts {
                 ..own
             };
             keys = Some(remembered);
+        } else if keys == Some(remembered) && !(own.dates_keys && own.time.is_some()) {
+            own.since = since;
         }
         let Some(Selected { limit, .. }) = keys.as_ref().and_then(|keys| model.select(&book, &client, Some(keys)))
         else {
