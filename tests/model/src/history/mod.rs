@@ -222,7 +222,9 @@ impl History {
         let rules = if is_behind { before } else { present };
         let mut matched = rules.match_request(request);
         rules.date(ClusterTime(self.now)).into_iter().for_each(|date| rules.resolve_periods(&mut matched, date));
-        self.last_match = (self.is_checked && !is_behind).then(|| (request.clone(), matched.clone()));
+        // After a restore, the date may have been set since these rules were taken.
+        let is_current = !is_behind && Arc::ptr_eq(present, &self.machine.rules());
+        self.last_match = (self.is_checked && is_current).then(|| (request.clone(), matched.clone()));
         matched
     }
 

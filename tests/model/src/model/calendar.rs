@@ -29,7 +29,8 @@ pub struct Window {
     corrected_at: Option<u64>,
     /// The reservations that were charged to it.
     reservations: BTreeSet<ReservationId>,
-    /// The hits of the window before, at most, if this one may never have been charged. A date that goes back finds them then.
+    /// The hits of the window before, at most, if this one may never have been charged. A date that goes back finds them then,
+    /// and so does another time zone.
     earlier: u64,
 }
 
@@ -67,6 +68,12 @@ impl Window {
     /// It may be gone, or last until `latest`.
     fn become_unsure(&mut self, latest: u64) {
         (self.used.0, self.is_sure, self.end, self.corrected_at) = (0, false, self.end.max(latest), None);
+    }
+
+    /// The window before may be in its place.
+    fn allow_for_earlier(&mut self) {
+        self.become_unsure(0);
+        self.used.1 = self.used.1.max(self.earlier);
     }
 
     fn add(&mut self, hits: u64) {
@@ -117,8 +124,7 @@ impl Model {
         self.keys.advance(self.now, self.offset);
         let (now, offset) = (self.now, self.offset.unwrap_or(0));
         for window in self.windows.values_mut().filter(|window| is_set_back && window.earlier > 0) {
-            window.become_unsure(0);
-            window.used.1 = window.used.1.max(window.earlier);
+            window.allow_for_earlier();
         }
         for window in self.windows.values_mut().filter(|window| window.is_sure) {
             let is_far =
@@ -145,6 +151,13 @@ impl Model {
         let gone = self.windows.iter().filter(|(key, window)| window.is_sure && may_be_gone(key, window));
         for key in gone.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.windows.get_mut(&key).unwrap().become_unsure(0);
+        }
+        let has_other_zone = |(policy, _): &CounterKey, window: &Window| {
+            window.earlier > 0 && self.calendars(*policy, &window.limit).iter().any(|it| *it != window.calendar)
+        };
+        let revived = self.windows.iter().filter(|(key, window)| has_other_zone(key, window));
+        for key in revived.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.windows.get_mut(&key).unwrap().allow_for_earlier();
         }
     }
 

@@ -49,6 +49,8 @@ pub struct Period {
     pub had_soft_overage: bool,
     /// Whether it has taken over a count from before there were accounts.
     pub is_inherited: bool,
+    /// What that counter had used.
+    pub inherited: u64,
     /// Whether a reservation of it ended when it was too old to be kept, and no period has begun since.
     pub is_late: bool,
     pub may_be_gone: bool,

@@ -165,7 +165,7 @@ impl Accounts {
         }
         self.all.insert(id, account);
         let amounts = Amounts::new(terms.plan, terms.calendar.is_none(), inherited);
-        self.begin(model, id, Some(terms), Period { amounts, is_inherited, ..Period::default() })
+        self.begin(model, id, Some(terms), Period { amounts, is_inherited, inherited, ..Period::default() })
     }
 
     /// Makes the newest period the one that is charged now, and returns its serial. A settlement has no `terms`.
