@@ -13,10 +13,10 @@ use crate::clock::Deadline;
 use crate::connection::announced_time;
 use crate::hook::Hook;
 use crate::nodes::Node;
-use crate::nonce::{self, LatestNonce, NonceUse, SentNonce};
+use crate::nonce::{self, LatestNonce, NonceUse};
 use crate::probes::{Prober, Sign, ask_overdue, find_leader};
 use crate::request::{Call, Purpose};
-use crate::request_body::TooLate;
+use crate::request_body::{SentNonce, TooLate};
 use crate::throttle::Throttle;
 use crate::transport::{Attempt, Progress, Transport};
 use crate::{CodedError, Error, OnUnavailable};
@@ -368,8 +368,8 @@ impl<'a> Attempts<'a> {
         let result = loop {
             let call = self.call.with_wait(wait);
             let follows_a_copy = self.unanswered.may_have_happened || matches!(self.call.nonce, NonceUse::Inherited(_));
-            let nonce = self.nonce.map(|number| SentNonce::new(number, follows_a_copy));
-            let is_retry = nonce.is_some_and(|nonce| nonce.is_retry);
+            let is_retry = self.nonce.is_some_and(|number| nonce::is_fixed(number, follows_a_copy));
+            let nonce = self.nonce.map(|number| SentNonce { number, is_retry });
             let may_combine = self.caller.combines && !self.has_timed_out && !is_retry && self.call.is_prompt();
             let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
             self.progress = Progress::default();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderName, StatusCode};
 use parking_lot::Mutex;
 use serde::Deserialize;
 
@@ -23,28 +23,6 @@ pub(crate) enum NonceUse {
     Latest,
     /// That of an earlier call, which this one repeats. A refusal is its answer.
     Inherited(u64),
-}
-
-/// The nonce of one request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SentNonce {
-    pub number: u64,
-    /// An earlier copy may still be on its way. If this one is denied, the nodes refuse that copy.
-    pub is_retry: bool,
-}
-
-impl SentNonce {
-    pub fn new(number: u64, follows_a_copy: bool) -> Self {
-        Self { number, is_retry: is_fixed(number, follows_a_copy) }
-    }
-}
-
-impl TryFrom<SentNonce> for HeaderValue {
-    type Error = http::header::InvalidHeaderValue;
-
-    fn try_from(SentNonce { number, is_retry }: SentNonce) -> Result<Self, Self::Error> {
-        if is_retry { format!("{number};retry").try_into() } else { Ok(number.into()) }
-    }
 }
 
 /// The latest nonce of a client, and until when it is fresh.

@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use http::HeaderValue;
 use hyper::body::{Body, Frame, SizeHint};
 
 use crate::clock::Deadline;
-use crate::nonce::SentNonce;
 
 #[derive(Clone, Default)]
 pub(crate) struct RequestBody {
@@ -17,6 +17,22 @@ pub(crate) struct RequestBody {
     pub send_by: Option<Deadline>,
     /// It goes into a header.
     pub nonce: Option<SentNonce>,
+}
+
+/// The nonce of one request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SentNonce {
+    pub number: u64,
+    /// An earlier copy may still be on its way. If this one is denied, the nodes refuse that copy.
+    pub is_retry: bool,
+}
+
+impl TryFrom<SentNonce> for HeaderValue {
+    type Error = http::header::InvalidHeaderValue;
+
+    fn try_from(SentNonce { number, is_retry }: SentNonce) -> Result<Self, Self::Error> {
+        if is_retry { format!("{number};retry").try_into() } else { Ok(number.into()) }
+    }
 }
 
 /// The error of a body that was not sent, because its `send_by` had passed.

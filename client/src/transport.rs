@@ -14,11 +14,10 @@ use crate::combiner::{Entry, Expired};
 use crate::connection::{Connections, Expected, announce};
 use crate::credentials::{Identities, Identity};
 use crate::nodes::{Node, Nodes};
-use crate::nonce::SentNonce;
 use crate::pool::Queue;
 use crate::reply::Reply;
 use crate::request::{Call, Purpose};
-use crate::request_body::RequestBody;
+use crate::request_body::{RequestBody, SentNonce};
 
 /// The way to all nodes of a client.
 pub(crate) struct Transport {

@@ -1,13 +1,12 @@
 //! Requests that are charged once however often they are sent, partly if necessary, or only for a while.
 
-use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, RESERVATIONS};
 use quorate_limits::{
-    Attempt, AttemptKind, Attempted, Command, LiveReservation, Nonce, Outcome, Request, RequestKey, ReservationCommand,
-    ReservationId, ReservationOutcome, Reserve, SmallVec,
+    Attempt, AttemptKind, Command, LiveReservation, Nonce, Request, RequestKey, ReservationCommand, ReservationId,
+    ReservationOutcome, Reserve, SmallVec,
 };
 use quorate_node_platform::Platform;
 
@@ -16,7 +15,7 @@ use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::Evaluated;
 use super::waiting::Waiter;
 use super::withdrawal::Retry;
-use crate::admission::{Limiter, Unavailable, UnavailableReason, Verdict, nanos};
+use crate::admission::{Limiter, Unavailable, UnavailableReason, nanos};
 
 /// What an attempt asks for, in addition to the request itself.
 #[derive(Clone, Debug, Default)]
@@ -165,42 +164,6 @@ impl<P: Platform> Limiter<P> {
     ) -> AttemptResult {
         let to_verdict = |evaluated: Evaluated<'_>| self.to_attempt_verdict(request, evaluated);
         Box::pin(self.evaluate_single(request, action, deadline, to_verdict)).await
-    }
-
-    pub(super) fn to_attempt_verdict(&self, request: &Request, evaluated: Evaluated<'_>) -> AttemptResult {
-        let Evaluated { rules, matched, outcome, .. } = evaluated;
-        let rules = Arc::clone(rules);
-        let mut matched = mem::take(matched);
-        let outcome = mem::replace(outcome, Outcome::Rematch);
-        let (verdict, Attempted { hits, reservation, is_queued, .. }) = match outcome {
-            Outcome::Reservation(ReservationOutcome::Repeated(first)) => {
-                let attempted = first.attempted.clone();
-                (Verdict::repeated(rules, &matched, *first), attempted)
-            }
-            // The repetition of a request from below feature level 3, whose policies have changed.
-            Outcome::Reservation(ReservationOutcome::Attempted(first)) if first.revision != matched.revision => {
-                (Verdict::repeated_without_limits(rules), first)
-            }
-            Outcome::Reservation(ReservationOutcome::Attempted(mut attempted)) => {
-                if attempted.decision.admitted {
-                    // The usage of clients counts what was granted.
-                    matched.charges.iter_mut().for_each(|charge| charge.hits = charge.hits.min(attempted.hits));
-                } else if attempted.decision.limits.iter().any(|limit| limit.blocked_seconds > 0) {
-                    self.recent_denials.note(&matched);
-                }
-                (Verdict::new(rules, matched, mem::take(&mut attempted.decision)), attempted)
-            }
-            Outcome::Reservation(outcome) => return Ok(Err(outcome)),
-            Outcome::Recalled(denial) => {
-                let verdict = Verdict::new(rules, matched, denial);
-                return Ok(Ok(AttemptVerdict { verdict, hits: 0, reservation: None, is_queued: false }));
-            }
-            other => return Err(self.courier.unexpected.note("for a decision", &other).into()),
-        };
-        // If no policy has matched, no limit has reduced them.
-        let hits = if verdict.admitted && hits == 0 { request.hits } else { hits };
-        let reservation = reservation.map(|(id, left_ns)| (id, Duration::from_nanos(left_ns)));
-        Ok(Ok(AttemptVerdict { verdict, hits, reservation, is_queued }))
     }
 
     /// Settles, renews, releases or finds a reservation.
