@@ -213,9 +213,9 @@ impl Accounts {
             let payer = self.payer(model, part);
             self.spend(model, id, serial, payer, Usage::Charge(used - part.charged()));
         } else if let Some(open) = account.open().filter(|open| open.is_inherited) {
-            let refund = (part.charged() - used).min(open.amounts.used);
             // After the date has gone back, a period with the same end may have taken over nothing.
-            let is_certain = part.window_end == Some(open.end) && open.inherited > 0;
+            let refund = (part.charged() - used).min(open.amounts.used).min(open.inherited);
+            let is_certain = part.window_end == Some(open.end);
             let is_refunded = is_certain || self.listing.open(id).is_some_and(|listed| listed.used < open.amounts.used);
             if is_refunded && refund > 0 {
                 self.change_period(model, id, open.serial, |period| period.amounts.record(Entry::Withdraw(refund)));
