@@ -83,3 +83,23 @@ cases:
   - relay: {thaw: follower-1}
   - until: {staleNonces: 1}
   - *uncharged
+
+- name: an unconfirmed denial is retried
+  client: {<<: *two, onUnavailable: allow}
+  steps:
+  - relay: {first: follower-1}
+  - relay: {refuse: {follower-1: denial_unconfirmed}}
+  - {check: {exactlyOnce: true}, expect: {admitted: true, unavailable: false, remaining: 9}}
+
+# The timeout is long enough for the outage to become known.
+- name: the client admits no call after an unconfirmed denial
+  client: &open {nodes: [leader], onUnavailable: allow, timeoutMs: 5000}
+  steps:
+  - relay: {refuse: {leader: denial_unconfirmed}}
+  - check: {exactlyOnce: true}
+    expect: &undecided {anyOf: [{error: {kind: unavailable, mayHaveHappened: true}}, {admitted: false, unavailable: true}]}
+  - client: *open
+  - {check: {waitMs: 100}, expect: *undecided}
+  - client: *open
+  - reserve: {}
+    expect: {anyOf: [{error: {kind: unavailable, mayHaveHappened: true}}, {error: {kind: denied, decision: {unavailable: true}}}]}

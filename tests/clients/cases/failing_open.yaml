@@ -61,6 +61,20 @@ cases:
   - {await: kept, expect: *admitted}
   - {observed: {}, expect: {openByPolicy: 1, failed: 0}}
 
+- name: the policy's answer does not count before or after an unconfirmed denial
+  except: [0.4.0, 0.5.0]
+  client: &both {nodes: [spare, follower-2], preferLeader: false, onUnavailable: allow, timeoutMs: 5000}
+  steps:
+  - fault:
+  - relay: {refuse: {spare: denial_unconfirmed}}
+  - relay: {first: follower-2}
+  - &undecided
+    check: {domain: open, exactlyOnce: true}
+    expect: {anyOf: [{error: {kind: unavailable, mayHaveHappened: true}}, {admitted: false, unavailable: true}]}
+  - client: *both
+  - relay: {first: spare}
+  - *undecided
+
 - name: a lost quorum is an outage although a node responds
   client: {nodes: [follower-2], onUnavailable: allow, timeoutMs: 5000}
   steps:
