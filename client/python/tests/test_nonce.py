@@ -34,6 +34,7 @@ PLAIN = {"domain": "test", "descriptors": [], "hits": 1}
 BODY = {**PLAIN, "id": "a"}
 HELD = {**ADMITTED, "hold": {"id": "h", "expiresInSeconds": 60}}
 N = 1_000_000
+UNCONFIRMED = {"code": "denial_unconfirmed", "error": "not withdrawn"}
 
 
 def stale(nonce: object) -> dict[str, object]:
@@ -255,11 +256,28 @@ def test_call_ends_when_its_fixed_nonce_is_refused(script: Script, kind: str, cu
 
 @pytest.mark.parametrize("wait", [0, 20])
 @pytest.mark.parametrize("policy_fails_open", [False, True])
-def test_only_a_policy_admits_a_call_that_is_too_late(script: Script, wait: int, policy_fails_open: bool) -> None:
+def test_nothing_admits_a_call_that_is_too_late(script: Script, wait: int, policy_fails_open: bool) -> None:
     script.learn(N)
     first = script.reply(body=FAILED_OPEN) if policy_fails_open else script.lose()
     decision = script.take(script.check(wait, "allow"), first, script.refuse(N + 1))
-    assert (decision.admitted, decision.is_unavailable) == (policy_fails_open, True)
+    assert (decision.admitted, decision.is_unavailable) == (False, True)
+    assert "charged twice" in str(decision.error)
+
+
+@pytest.mark.parametrize("wait", [0, 20])
+@pytest.mark.parametrize(("status", "body"), [(200, FAILED_OPEN), (503, {"code": "disk_full"}), (429, "of a proxy")])
+def test_only_a_decision_admits_after_an_unconfirmed_denial(
+    script: Script, wait: int, status: int, body: object
+) -> None:
+    answers = [script.reply(body=FAILED_OPEN), script.reply(503, UNCONFIRMED)]
+    decision = script.take(script.check(wait, "allow"), *answers, otherwise=script.reply(status, body, after=1))
+    assert (decision.admitted, decision.is_unavailable, decision.error_code) == (False, True, "denial_unconfirmed")
+    assert "has denied" in str(decision.error)
+
+
+def test_unconfirmed_denial_holds_for_later_rounds(script: Script) -> None:
+    answers = [script.reply(503, UNCONFIRMED), script.reply(429, {**DENIED, "retryAfterMs": 1000})]
+    assert not script.take(script.check(600, "allow"), *answers, otherwise=script.stay_silent)
 
 
 def test_refusals_that_use_up_the_time_have_no_effect_and_blame_no_node(script: Script) -> None:

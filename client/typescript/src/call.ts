@@ -3,7 +3,7 @@
 import type { Credentials } from "./credentials.js";
 import { DAY_MS } from "./encoding.js";
 import { AbortError, UnavailableError } from "./errors.js";
-import { describeFailure, Failures } from "./failures.js";
+import { DENIAL_UNCONFIRMED, describeFailure, Failures } from "./failures.js";
 import type { Flood } from "./flood.js";
 import { ID_KEPT_MS, idExpiry } from "./id-expiry.js";
 import type { LeaderSearch } from "./leader.js";
@@ -53,6 +53,9 @@ export interface CallSpec {
   nonce?: CallNonce | undefined;
   /** Called once an attempt has failed that may have taken effect, even if the call gets an answer later. */
   onUncertain?: () => void;
+  /** Carries `Call.#mustNotFailOpen` from one round of a wait to the next. */
+  mustNotFailOpen?: boolean;
+  onMustNotFailOpen?: () => void;
   /** How long a node may hold its answer, in addition to the timeout. */
   waitMs?: number;
   /** How long the call sleeps before its wait and its timeout begin. */
@@ -79,7 +82,10 @@ export interface Cluster {
 /** The call's own timeout ended before the nodes had a chance. Admitting it would let callers bypass their limits. */
 export class TooHastyError extends UnavailableError {}
 
-/** The call may have failed because of this process. Admitting it would let a flood of requests lift their limit. */
+/**
+ * The call must not fail open. Either the cluster has denied or refused one of its attempts, or it may have failed
+ * because of this process, and admitting it would let a flood of requests lift their limit.
+ */
 export class CrowdedOutError extends UnavailableError {}
 
 export class Call {
@@ -96,6 +102,8 @@ export class Call {
   #pauseMs = PAUSE_MIN_MS;
   /** The answer of a policy that failed open. The call returns it unless a decision follows. */
   #keptReply: Reply | undefined;
+  /** The cluster has denied the call or refused its fixed nonce, so neither a policy nor the client may admit it. */
+  #mustNotFailOpen: boolean;
   #hasTimedOut = false;
   /** An attempt has failed because of this process, not because of its node. */
   #wasCrowdedOut = false;
@@ -122,6 +130,7 @@ export class Call {
     this.#startedAt = now + (spec.delayMs ?? 0);
     this.#waitEnd = this.#startedAt + (spec.waitMs ?? 0);
     this.#deadline = this.#waitEnd + timeoutMs;
+    this.#mustNotFailOpen = spec.mustNotFailOpen ?? false;
     if (spec.failsOpen) cluster.outage.called(now);
   }
 
@@ -146,10 +155,13 @@ export class Call {
       if (this.spec.nonce) outcome = await this.#resendWhileRefused(node, this.spec.nonce, outcome, now);
       if (isReply(outcome) && outcome.status === 401 && (await this.#hasNewCredentials(authorization, tls))) continue;
       if (showsWorkingCluster(outcome)) this.#cluster.outage.end();
-      if (isReply(outcome) && (isAnswer(outcome) || this.#refusesWait(outcome))) return this.#accept(node, outcome);
+      if (isReply(outcome) && this.#endsCall(outcome)) return this.#accept(node, outcome);
+      if (this.spec.nonce?.isSpent || (isReply(outcome) && codeOf(outcome) === DENIAL_UNCONFIRMED)) {
+        this.#forbidFailingOpen();
+      }
       this.#wasCrowdedOut ||= this.#isCrowdedOut(node, outcome);
       this.#recordFailure(node, outcome, now);
-      if (isReply(outcome) && hasFailedOpen(outcome) && !this.#wasCrowdedOut) {
+      if (isReply(outcome) && hasFailedOpen(outcome) && !this.#wasCrowdedOut && !this.#mustNotFailOpen) {
         if (!this.#mayStillGetDecision()) return outcome;
         this.#keptReply = outcome;
       }
@@ -177,6 +189,19 @@ export class Call {
 
   get #isWaitingCheck(): boolean {
     return this.#waitsForQuota && this.spec.purpose === "check";
+  }
+
+  #endsCall(reply: Reply): boolean {
+    // A response that only resembles a decision, such as the 429 of a proxy, would be left to `onUnavailable`.
+    const resemblesDecision = (reply.status === 200 || reply.status === 429) && !Array.isArray(reply.body?.limits);
+    if (this.#mustNotFailOpen && resemblesDecision) return false;
+    return isAnswer(reply) || this.#refusesWait(reply);
+  }
+
+  #forbidFailingOpen(): void {
+    this.#mustNotFailOpen = true;
+    this.#keptReply = undefined;
+    this.spec.onMustNotFailOpen?.();
   }
 
   /** The cluster decides other checks, so failing open would lift the limit for a whole upgrade. */
@@ -223,6 +248,10 @@ export class Call {
     const { reason, mayHaveHappened, code, isClusterFull } = this.#failures;
     if (this.spec.nonce?.isSpent) {
       throw new CrowdedOutError("it was delayed for so long that it could be charged twice", mayHaveHappened, code);
+    }
+    if (this.#mustNotFailOpen) {
+      const text = `the cluster has denied an attempt, so the call does not fail open: ${reason ?? "nothing was sent"}`;
+      throw new CrowdedOutError(text, mayHaveHappened, code);
     }
     if (this.isReleased(now)) {
       throw new UnavailableError(`the cluster has an outage: ${reason ?? outage.reason}`, mayHaveHappened, code);

@@ -1,8 +1,15 @@
 import { codeOf, hasFailedOpen, isDeclined, isFull, isReply, type Outcome, reasonOf } from "./messages.js";
 import type { Node } from "./node.js";
 
+/** The cluster has denied the request, but another copy of it may still be charged. */
+export const DENIAL_UNCONFIRMED = "denial_unconfirmed";
 /** The codes which say that a request may have taken effect. */
-const UNCERTAIN_CODES = new Set<string | undefined>(["deadline_exceeded", "outcome_unknown", "internal"]);
+const UNCERTAIN_CODES = new Set<string | undefined>([
+  "deadline_exceeded",
+  "outcome_unknown",
+  "internal",
+  DENIAL_UNCONFIRMED,
+]);
 
 /** What the failed attempts of one call add up to. */
 export class Failures {

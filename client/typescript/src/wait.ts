@@ -40,9 +40,15 @@ export async function callInRounds(caller: Caller, spec: CallSpec, options: Call
   const onUncertain = () => {
     pauseMaxMs = UNCERTAIN_PAUSE_MAX_MS;
   };
+  let mustNotFailOpen = false;
+  const onMustNotFailOpen = () => {
+    mustNotFailOpen = true;
+  };
   for (;;) {
     const startsAt = performance.now() + delayMs;
-    const reply = await caller.call({ ...spec, waitMs: Math.min(leftMs, ROUND_MAX_MS), delayMs, onUncertain }, options);
+    const waitMs = Math.min(leftMs, ROUND_MAX_MS);
+    const round = { ...spec, waitMs, delayMs, onUncertain, mustNotFailOpen, onMustNotFailOpen };
+    const reply = await caller.call(round, options);
     if (reply.status !== 429 || leftMs <= ROUND_MAX_MS) return reply;
     const { retryAfterMs } = readDecision(reply, 0);
     const elapsedMs = performance.now() - startsAt;

@@ -11,6 +11,7 @@ const ID = { id: "key" };
 const ADMITS = [200, { ...admission("a"), hold: { id: "h", expiresInSeconds: 3600 } }];
 const FAILS_OPEN = [200, { admitted: true, limits: [], unavailable: true }];
 const UNCERTAIN = [504, { code: "deadline_exceeded" }];
+const UNCONFIRMED = [503, { code: "denial_unconfirmed" }];
 const DECLINES = [503, { code: "overloaded" }];
 const refusal = (nonce) => [409, { code: "stale_nonce", error: "stale", nonce }];
 const renewal = (nonce) => [...ADMITS, { "quorate-nonce": nonce }];
@@ -173,10 +174,32 @@ for (const offset of [-1, 0, 60_000]) {
   });
 }
 
-test("admission by a policy that failed open outlasts the nonce", async (t) => {
-  const { client, clock, nonces } = await cluster(t, [refusal(N), FAILS_OPEN, refusal(N + 60_000)], { size: 2 });
+test("admission by a policy that failed open is discarded when the nonce is refused", async (t) => {
+  const responses = [refusal(N), FAILS_OPEN, refusal(N + 60_000)];
+  const { client, clock, nonces } = await cluster(t, responses, { size: 2, onUnavailable: "allow" });
   const { value } = await clock.measure(client.check("a", ID));
-  assert.deepEqual([value.admitted, value.unavailable, nonces()], [true, true, [0, N, retry(N)]]);
+  assert.deepEqual([value.admitted, value.unavailable, nonces()], [false, true, [0, N, retry(N)]]);
+  assert.match(value.error.message, /charged twice/);
+});
+
+for (const [name, later] of [
+  ["a policy that fails open", FAILS_OPEN],
+  ["a full cluster", [503, { code: "disk_full" }]],
+  ["the 429 of a proxy", [429, {}]],
+]) {
+  test(`${name} admits no call after an unconfirmed denial`, async (t) => {
+    const responses = [FAILS_OPEN, UNCONFIRMED, ...Array(100).fill(later)];
+    const { client, clock } = await cluster(t, responses, { size: 2, onUnavailable: "allow" });
+    const { admitted, error } = (await clock.measure(client.check("a", ID))).value;
+    assert.deepEqual([admitted, error?.mayHaveHappened, error?.code], [false, true, "denial_unconfirmed"]);
+    assert.match(error.message, /has denied/);
+  });
+}
+
+test("unconfirmed denial holds for later rounds", async (t) => {
+  const responses = [UNCONFIRMED, denial(1), [503, { code: "disk_full" }]];
+  const { client, clock } = await cluster(t, responses, { onUnavailable: "allow" });
+  assert.equal((await clock.measure(client.check("a", { waitMs: 600_000 }))).value.admitted, false);
 });
 
 test("refusals are resent to the same node, unseen by the hook", async (t) => {

@@ -10,10 +10,11 @@ from numbers import Real
 from typing import Any, Literal
 
 from ._counts import check_unit, check_used, whole
+from ._encoding import duration
 from ._mistakes import warn_of_unrecorded_report, warn_of_unused_amounts
 from ._nodes import Nodes
 from ._slow_checks import SlowChecks
-from ._steps import Request, Steps, call, duration, insist, turn
+from ._steps import Request, Steps, call, insist, turn
 from ._times import rfc_3339
 from ._waiting import Wait
 from ._warnings import Warnings

@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from ._encoding import ENCODER
 from ._nonce import NONCE
-from ._steps import ENCODER, ROLE, Failure, Reply, Send
+from ._steps import ROLE, Failure, Reply, Send
 
 Outcome = Reply | Failure | None
 """What a check would have got in a request of its own. None if it was not charged, and still needs such a request."""

@@ -12,6 +12,7 @@ from urllib.parse import quote, urlencode
 
 from ._check import check_seconds, new_id
 from ._counts import whole
+from ._encoding import duration
 from ._holding import Holding
 from ._nodes import ATTEMPTS_MIN, Nodes
 from ._process import SharedTime
@@ -25,7 +26,6 @@ from ._steps import (
     Steps,
     attempt,
     call,
-    duration,
     insist,
     line_up,
     now,

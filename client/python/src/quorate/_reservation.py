@@ -11,6 +11,7 @@ from typing import Any
 from ._backlog import Backlog
 from ._check import OnUnavailable, check_wait, decide_alone, new_id
 from ._counts import COST_MAX, HITS_MAX, UNITS_MAX, check_unit, check_used, whole
+from ._encoding import duration
 from ._holding import TTL_MIN, Holding
 from ._mistakes import (
     warn_of_refunded_turn,
@@ -22,7 +23,7 @@ from ._mistakes import (
 from ._nodes import Nodes
 from ._nonce import nonce_in_refusal
 from ._process import PerProcess
-from ._steps import WAIT_MIN, Attempts, Pause, Reply, Request, Steps, call, duration, insist, turn
+from ._steps import WAIT_MIN, Attempts, Pause, Reply, Request, Steps, call, insist, turn
 from ._waiting import Wait
 from ._warnings import Warnings, log
 from .answers import Decision, Settled, not_from_a_node, read, read_decision, read_settled

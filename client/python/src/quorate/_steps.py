@@ -15,6 +15,7 @@ from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeVar
 
+from ._encoding import duration, encode
 from ._nodes import ATTEMPTS_MIN, Node, Nodes
 from ._nonce import STALE_NONCE, LatestNonce, nonce_in_refusal
 from .errors import Overloaded, Unavailable, Unencodable
@@ -42,8 +43,6 @@ RETURN_SECONDS_MAX = 0.05
 """How much of an attempt's time is left for the answer's way back."""
 UNDECIDED = re.compile(rb'"unavailable"\s*:\s*true')
 """It cannot match inside a string, where quotes are escaped. So a body need not be parsed twice."""
-# With ASCII escapes, two lone surrogates in a row would become one valid character, and so another client's key.
-ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
 
 def now() -> float:
@@ -206,6 +205,11 @@ class Reply:
         return self.status in (200, 429) and not self.is_undecided
 
     @property
+    def has_limits(self) -> bool:
+        """Whether it lists limits, as the decision of a node does, and the 429 of a proxy does not."""
+        return isinstance(self._field("limits"), list)
+
+    @property
     def took_announced_time(self) -> bool:
         """Whether the node may have answered only because it was asked to."""
         seconds = self.send.announced_timeout
@@ -221,11 +225,14 @@ class Reply:
         return (self._text_in("error") or self.body[:300].decode(errors="replace"))[:300]
 
     def _text_in(self, name: str) -> str | None:
+        text = self._field(name)
+        return text if isinstance(text, str) else None
+
+    def _field(self, name: str) -> object:
         try:
-            text = json.loads(self.body)[name]
+            return json.loads(self.body)[name]
         except (KeyError, RecursionError, TypeError, ValueError):
             return None
-        return text if isinstance(text, str) else None
 
 
 @dataclass(frozen=True)
@@ -253,7 +260,9 @@ class HandedBack:
     """Whether other checks of the request failed open, so that this one must wait for a quorum."""
 
 
-UNCERTAIN_CODES = frozenset({"deadline_exceeded", "outcome_unknown", "internal"})
+DENIAL_UNCONFIRMED = "denial_unconfirmed"
+"""The cluster has denied the request, but another copy of it may still be charged."""
+UNCERTAIN_CODES = frozenset({"deadline_exceeded", "outcome_unknown", "internal", DENIAL_UNCONFIRMED})
 """The codes which say that a request may have taken effect."""
 NODE_CODES = frozenset({"not_joined", "not_ready", "removed", "overloaded"})
 """With these, nothing was changed, and another node may decide."""
@@ -281,6 +290,8 @@ class Attempts:
     """Of the latest request. None if the call sends none."""
     is_refund: bool = False
     """Whether the call looks for what an earlier one has reserved. It keeps that call's nonce, even 0."""
+    must_not_fail_open: bool = False
+    """The cluster has denied the call or refused its fixed nonce, so neither a policy nor the client may admit it."""
 
     @property
     def has_fixed_nonce(self) -> bool:
@@ -300,6 +311,7 @@ class Attempts:
         elif self.code not in UNCERTAIN_CODES and self.code != code:
             self.code = None
         self.may_have_arrived = True
+        self.must_not_fail_open |= code == DENIAL_UNCONFIRMED
         self.may_have_happened |= code not in NODE_CODES and code not in FULL_CODES
 
     def begin(self, request: Request, latest: LatestNonce) -> None:
@@ -314,6 +326,8 @@ class Attempts:
         return self.may_have_happened and now() > self.send_by
 
     def error(self, reason: str, kind: type[Unavailable] = Unavailable) -> Unavailable:
+        if self.must_not_fail_open and kind is not Overloaded:
+            reason, kind = f"the cluster has denied an attempt, so the call does not fail open: {reason}", Overloaded
         return kind(reason, may_have_happened=self.may_have_happened, code=self.code)
 
 
@@ -352,16 +366,6 @@ def line_up(thing: str, wait: float) -> Steps[float]:
 def _not_sent(failure: Failure) -> Unavailable:
     kind = Overloaded if failure.is_overload else Unavailable
     return kind(f"the request was not sent: {failure.reason}", may_have_happened=False)
-
-
-def encode(body: Mapping[str, Any] | None) -> bytes:
-    """Returns a body as JSON. Raises `Unencodable`, because invalid JSON would fail a combined request as a whole."""
-    try:
-        return b"" if body is None else ENCODER.encode(body).encode()
-    except UnicodeEncodeError:
-        raise Unencodable("a text in it is not valid Unicode; for arbitrary bytes, use quorate.hashed_key") from None
-    except ValueError as error:
-        raise Unencodable(f"it cannot be written as JSON ({error}); use strings and whole numbers") from None
 
 
 def attempt(
@@ -430,6 +434,9 @@ def attempt(
         nodes.avoid(node, may_fail_open=True)
     else:
         nodes.note_answer(node, event.headers.get(ROLE))
+    needs_decision = attempts is not None and attempts.must_not_fail_open
+    if needs_decision and event.status in (200, 429) and (event.is_undecided or not event.has_limits):
+        return Failure(f"{node.url}: status {event.status} without a decision", may_have_arrived=True)
     return event
 
 
@@ -441,6 +448,7 @@ def _after_refusal(
         return refusal
     if attempts.has_fixed_nonce:
         attempts.send_by = -math.inf
+        attempts.must_not_fail_open = True
         return TOO_LATE
     attempts.nonce = current
     send, at = refusal.send, now()
@@ -524,6 +532,8 @@ def call(
         if outcome.is_overload:
             kind = Overloaded
         attempts.add(outcome.may_have_arrived, outcome.code)
+        if attempts.must_not_fail_open:
+            undecided = None
         has_timed_out |= outcome.is_timeout
         deadline += outcome.stalled
         if attempts.may_have_happened and not request.is_repeatable:
@@ -574,9 +584,3 @@ def insist(nodes: Nodes, request: Request, timeout: float, purpose: Purpose = "e
         # The wait for a turn does not know of the rounds before it.
         error.may_have_happened, error.code = attempts.may_have_happened, attempts.code
         raise
-
-
-def duration(seconds: float) -> str:
-    """Returns a duration as the nodes read it, such as 1h0m30s500ms. Each number may have five digits."""
-    minutes, millis = divmod(round(seconds * 1000), 60_000)
-    return f"{minutes // 60}h{minutes % 60}m{millis // 1000}s{millis % 1000}ms"

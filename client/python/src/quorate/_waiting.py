@@ -59,8 +59,9 @@ class Wait:
         yield from self._until_resolved(min(end, time.monotonic() + self._timeout / 4))
         yield from line_up(f"quota {self._body['domain']} {self._body['descriptors']}", end - time.monotonic())
         pause_max = math.inf
+        attempts = Attempts()
         while True:
-            start, attempts = time.monotonic(), Attempts()
+            start, attempts = time.monotonic(), Attempts(must_not_fail_open=attempts.must_not_fail_open)
             reply = yield from self._round(min(end, start + ROUND_MAX), attempts)
             if reply.status != 429 or end <= start + ROUND_MAX:
                 return reply
@@ -122,6 +123,8 @@ class Wait:
             if outcome.is_overload:
                 kind = Overloaded
             attempts.add(outcome.may_have_arrived, outcome.code)
+            if attempts.must_not_fail_open:
+                undecided = None
             has_waited = outcome.may_have_arrived and time.monotonic() - sent_at > share
             if has_waited or outcome.code in ("not_ready", STALE_NONCE):
                 failing_since = time.monotonic()

@@ -40,7 +40,10 @@ class ClientClosed(QuorateError, RuntimeError):
 
 
 class Overloaded(Unavailable):
-    """This client is too busy to ask the nodes. It never fails open, or a flood of requests would lift the limit."""
+    """This client is too busy to ask the nodes. It never fails open, or a flood of requests would lift the limit.
+
+    A call also ends with it if it gets no decision after the cluster has denied or refused one of its attempts.
+    """
 
 
 class RequestRejected(QuorateError):
