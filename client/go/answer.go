@@ -80,6 +80,11 @@ func (a *answer) isLimitOfCluster() bool {
 
 func (a *answer) needsNewerMembers() bool { return a.code() == "older_members" }
 
+// isUnconfirmedDenial reports whether the cluster has denied the request, but a copy of it may be charged.
+func (a *answer) isUnconfirmedDenial() bool {
+	return a.Status == http.StatusServiceUnavailable && a.code() == "denial_unconfirmed"
+}
+
 // isFull reports whether nothing was changed for a lack of space, which every node would report.
 func (a *answer) isFull() bool {
 	switch a.code() {

@@ -25,6 +25,7 @@ type call struct {
 	body       []byte     // nil for a GET
 	repeatable bool       // it takes effect once, however often it arrives
 	nonce      *callNonce // nil unless it is a check with an id, a report or a reservation
+	veto       *veto      // nil unless it can fail open
 	lane       lane
 	timeout    time.Duration // applies if it is not 0, and shorter than Config.Timeout
 	wait       time.Duration // how long a node may wait before it answers
@@ -108,7 +109,7 @@ func (c *Client) do(ctx context.Context, call call) (*answer, error) {
 	if t.failedOpen != nil && !t.isOwnOverload() && !isCanceled(ctx) {
 		return t.failedOpen, nil
 	}
-	return nil, t.unavailable(ctx)
+	return nil, call.veto.apply(t.unavailable(ctx))
 }
 
 // findLeader takes its time from the wait, so that the nodes keep all of theirs for the decision.
@@ -132,6 +133,7 @@ func (t *attempts) try(ctx context.Context, n *node, start time.Time) *answer {
 		}
 		if t.hasFixedNonce() {
 			t.cause, t.wasRetryRefused = errRetryRefused, true
+			t.vetoFailingOpen(errRetryRefused)
 			return nil
 		}
 		t.call.nonce.value, _ = a.refusalNonce()
@@ -154,6 +156,12 @@ func (t *attempts) ask(ctx context.Context, n *node, out outgoing, start, end ti
 	a, err := t.send(ctx, n, out, end)
 	if err == nil && out.hasNonce {
 		t.client.rememberNonce(a)
+	}
+	if err == nil && a.isUnconfirmedDenial() {
+		t.vetoFailingOpen(errUnconfirmed)
+	}
+	if err == nil {
+		err = t.vetoedAnswer(n, a)
 	}
 	if err == nil && a.isServerError() && !(t.call.isWaitingCheck() && a.needsNewerMembers()) {
 		err = n.failure(!a.isDeclined() && !a.isFull(), errors.New(a.refusal().Reason))
@@ -254,7 +262,7 @@ func (t *attempts) send(ctx context.Context, n *node, out outgoing, end time.Tim
 	return n.exchange(ctx, out)
 }
 
-// recordFailure notes a failed attempt. It has an answer only if it got a server error.
+// recordFailure notes a failed attempt. It has an answer only if that is a server error, or vetoed.
 func (t *attempts) recordFailure(failure *UnavailableError, a *answer, now time.Time) {
 	// An attempt that was cut short explains little, unless it is the only one that was sent.
 	isOnlyOneSent := failure.MayHaveHappened && !t.call.repeatable
@@ -289,7 +297,7 @@ func (t *attempts) mayContinue() bool {
 	return t.failedOpen == nil || t.hasFailedOpenLate || t.client.nodes.hasHealthy(time.Now())
 }
 
-// failsOpen reports whether the client admits the call if no node decides.
+// failsOpen reports whether the client admits the call if no node decides, unless there is a veto.
 func (t *attempts) failsOpen() bool {
 	return t.call.canFailOpen() && t.client.config.OnUnavailable == Allow
 }
@@ -303,7 +311,7 @@ func (t *attempts) isOwnOverload() bool {
 }
 
 // unavailable returns the error of a call that has ended without an answer.
-func (t *attempts) unavailable(ctx context.Context) error {
+func (t *attempts) unavailable(ctx context.Context) *UnavailableError {
 	if context.Cause(ctx) == errOutage {
 		return &UnavailableError{MayHaveHappened: t.mayHaveHappened, Err: errOutage}
 	}

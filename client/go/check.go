@@ -31,7 +31,7 @@ func (c *Client) check(ctx context.Context, request *Request) (Decision, error) 
 	}
 	check := call{
 		operation: OperationCheck, domain: request.domain(),
-		path: checkPath, body: body, repeatable: request.isRepeatable(), lane: checkLane,
+		path: checkPath, body: body, repeatable: request.isRepeatable(), lane: checkLane, veto: new(veto),
 	}
 	if request.hasID() {
 		check.nonce = new(callNonce)
@@ -108,7 +108,7 @@ func (c *Client) decide(ctx context.Context, call call) (*answer, error) {
 	}
 	known := c.outage.watch()
 	if known.Err() != nil && !isCanceled(ctx) {
-		return nil, &UnavailableError{Err: errOutage}
+		return nil, call.veto.apply(&UnavailableError{Err: errOutage})
 	}
 	ctx, release := context.WithCancelCause(ctx)
 	defer release(nil)
@@ -157,7 +157,8 @@ func (c *Client) onUnavailable(domain string, err error) (Decision, error) {
 	case errors.Is(err, errShortDeadline):
 		c.warnings.warn(shortDeadline, details...)
 		return Decision{}, err
-	case errors.Is(err, errOverloaded), errors.Is(err, errPaused), errors.Is(err, errRetryRefused): // None shows an outage.
+	case errors.Is(err, errOverloaded), errors.Is(err, errPaused), errors.Is(err, errRetryRefused),
+		errors.Is(err, errUnconfirmed): // None shows an outage.
 		c.warnings.warn(overloadedClient, details...)
 		return Decision{}, err
 	}

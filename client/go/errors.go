@@ -22,6 +22,7 @@ var (
 	errOverloaded    = errors.New("this process has too many calls in flight to tell whether the cluster is unavailable")
 	errPaused        = errors.New("this process was paused or delayed for too long to tell whether the cluster is unavailable")
 	errRetryRefused  = errors.New("the cluster has refused the nonce of a retry, and a newer one could charge the request twice")
+	errUnconfirmed   = errors.New("the cluster has denied the request without confirming it, so it is not admitted")
 	errTooLate       = errors.New("the request was delayed for so long that sending it could charge it twice")
 	errStaleNonce    = errors.New("the node asked for the request again with a newer nonce, but no time was left")
 	errShortDeadline = errors.New("the deadline was too short to tell whether the cluster is unavailable")
@@ -57,7 +58,7 @@ func commonCode(earlier, later string) string {
 
 // isUncertain reports whether a code says that the request may have taken effect.
 func isUncertain(code string) bool {
-	return code == "deadline_exceeded" || code == "outcome_unknown" || code == "internal"
+	return code == "deadline_exceeded" || code == "outcome_unknown" || code == "denial_unconfirmed" || code == "internal"
 }
 
 // A codedError adds a code to an error. A field in the exported errors would break unkeyed literals.

@@ -224,17 +224,15 @@ func TestRefusalOfAFixedNonceEndsTheCallWithoutFailingOpen(t *testing.T) {
 	}
 }
 
-func TestAdmissionByAPolicyStandsIfTheRetryIsRefused(t *testing.T) {
+func TestAdmissionByAPolicyIsDiscardedIfTheRetryIsRefused(t *testing.T) {
 	first, second := startFakeNode(t), startFakeNode(t)
-	c := newClient(t, Config{}, first.url, second.url)
+	c := newClient(t, Config{OnUnavailable: Allow}, first.url, second.url)
 	c.nodes.leader = c.nodes.all[0]
 	giveNonce(c, 1000)
 	done := startRequest(context.Background(), c, withID)
 	expectNonce(t, first, "1000").reply(200, failedOpen)
 	expectNonce(t, second, "1000;retry").refuse(2000)
-	if got := receive(t, done); got.err != nil || !got.Admitted || !got.Unavailable {
-		t.Errorf("got %+v", got)
-	}
+	wantUnavailable(t, receive(t, done).err, errRetryRefused, true)
 }
 
 func TestAdmissionByAPolicyYieldsToADecisionAfterARefusal(t *testing.T) {

@@ -71,6 +71,7 @@ func (c *Client) decideInRounds(ctx context.Context, call call) (*answer, error)
 	if call.operation == OperationReserve {
 		closed = c.open.Done()
 	}
+	call.veto = new(veto)
 	for left := call.wait; ; {
 		start := time.Now()
 		call.wait = min(left, roundMax)

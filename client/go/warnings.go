@@ -56,7 +56,7 @@ var messages = [warningKinds]string{
 	openByClient:       "no node decided, so requests are admitted without a decision",
 	openByPolicy:       "the cluster cannot decide, so its policies admit requests without a decision",
 	shortDeadline:      "requests fail instead of being admitted, because their deadline leaves the nodes too little time",
-	overloadedClient:   "requests fail instead of being admitted, because this process has too many in flight, was paused, or had the nonce of a retry refused",
+	overloadedClient:   "requests fail instead of being admitted, because this process has too many in flight, was paused, or had the nonce of a retry refused, or got an unconfirmed denial",
 	outageBegan:        "the cluster is unavailable, so checks and reservations are admitted immediately until it recovers",
 	outageEnded:        "the cluster is available again",
 	untrustedNode:      "the certificate of a node is not trusted, so the node counts as unavailable; check the CA and the URLs",
