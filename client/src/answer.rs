@@ -71,6 +71,10 @@ impl Answer {
         matches!(self.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS)
     }
 
+    pub fn has_limits(&self) -> bool {
+        self.parse::<serde_json::Value>().is_ok_and(|body| body["limits"].is_array())
+    }
+
     /// Whether it says `unavailable`.
     pub fn has_failed_open(&self) -> bool {
         #[derive(Deserialize)]

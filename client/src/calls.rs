@@ -38,7 +38,8 @@ const KNOWN_OUTAGE: &str = "the cluster has an outage";
 const FLOODED: &str = "this process has too many calls in flight to tell whether the cluster is unavailable";
 
 /// The codes which say that a request may have taken effect.
-const UNCERTAIN_CODES: [&str; 3] = ["deadline_exceeded", "outcome_unknown", "internal"];
+const UNCERTAIN_CODES: [&str; 4] = ["deadline_exceeded", "outcome_unknown", "internal", DENIAL_UNCONFIRMED];
+const DENIAL_UNCONFIRMED: &str = "denial_unconfirmed";
 
 /// Sends calls to the nodes.
 pub(crate) struct Caller {
@@ -219,8 +220,8 @@ impl<'a> Attempts<'a> {
         });
         match (ending, self.unanswered.failed_open.take()) {
             (Ok(Some(answer)), Some(_)) if answer.has_decision() => Ok(Some(answer)),
-            (_, Some(failed_open)) => Ok(Some(*failed_open)),
-            (ending, None) => ending,
+            (_, Some(failed_open)) if !self.unanswered.may_be_denied => Ok(Some(*failed_open)),
+            (ending, _) => ending,
         }
     }
 
@@ -361,14 +362,15 @@ impl<'a> Attempts<'a> {
         };
         self.nonce = match self.call.nonce {
             NonceUse::Nothing => None,
-            NonceUse::Latest => Some(self.fixed_nonce().unwrap_or_else(|| self.caller.nonce.get())),
+            // With a later nonce, a retry could be charged after its first charge is forgotten.
+            NonceUse::Latest if self.is_retry() => self.nonce,
+            NonceUse::Latest => Some(self.caller.nonce.get()),
             NonceUse::Inherited(nonce) => Some(nonce),
         };
         let besides_wait = patience.saturating_sub(wait);
         let result = loop {
             let call = self.call.with_wait(wait);
-            let follows_a_copy = self.unanswered.may_have_happened || matches!(self.call.nonce, NonceUse::Inherited(_));
-            let is_retry = self.nonce.is_some_and(|number| nonce::is_fixed(number, follows_a_copy));
+            let is_retry = self.is_retry();
             let nonce = self.nonce.map(|number| SentNonce { number, is_retry });
             let may_combine = self.caller.combines && !self.has_timed_out && !is_retry && self.call.is_prompt();
             let mut awaited = Awaited { prober: self.prober(), domain: self.domain };
@@ -391,6 +393,8 @@ impl<'a> Attempts<'a> {
             let Some(current) = result.as_ref().ok().and_then(|answer| self.learn_nonce(answer)) else { break result };
             let now = Instant::now();
             if is_retry {
+                // The response to a denied retry may have been lost.
+                self.unanswered.may_be_denied = true;
                 self.unanswered.note(Failure::TooLate);
                 return Break(Ok(None));
             }
@@ -409,7 +413,14 @@ impl<'a> Attempts<'a> {
         // The announced time does not include the wait.
         let patience = (end - start).saturating_sub(wait);
         match result {
+            // The caller would fail open for a response that it cannot read, such as a proxy's 429.
+            Ok(answer) if self.unanswered.may_be_denied && answer.has_decision() && !answer.has_limits() => {
+                Continue(Failure::Unknown("a response has no decision, and the request was denied before".to_owned()))
+            }
             Ok(answer) => Break(Ok(Some(Answer { is_repeated: self.unanswered.may_have_happened, ..answer }))),
+            Err(Failure::FailedOpen(_)) if self.unanswered.may_be_denied => {
+                Continue(Failure::Unknown("a node has no decision, and the request was denied before".to_owned()))
+            }
             Err(Failure::FailedOpen(_)) if lacked_time(start, patience) && self.caller.flood.has_affected(start) => {
                 Continue(Failure::Unknown("a node has not decided in time during a flood of calls".to_owned()))
             }
@@ -426,8 +437,10 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    fn fixed_nonce(&self) -> Option<u64> {
-        self.nonce.filter(|nonce| nonce::is_fixed(*nonce, self.unanswered.may_have_happened))
+    /// Whether an earlier copy with the present nonce may have been charged.
+    fn is_retry(&self) -> bool {
+        let follows_a_copy = self.unanswered.may_have_happened || matches!(self.call.nonce, NonceUse::Inherited(_));
+        follows_a_copy && self.nonce.is_some_and(|nonce| nonce != nonce::MISSING)
     }
 
     /// Gives the nonce of an answer to the client. Returns it if the answer refuses the call's own, which may be replaced.
@@ -505,6 +518,8 @@ struct Unanswered {
     reasons: Vec<String>,
     may_have_happened: bool,
     is_own_overload: bool,
+    /// The cluster has denied an attempt, or may have. Not even a known outage admits the call.
+    may_be_denied: bool,
     /// It holds for all attempts that may have arrived.
     code: Option<String>,
     /// The last response with a server error.
@@ -526,6 +541,7 @@ impl Unanswered {
                 reason
             }
             Failure::Undecided(reason, answer) => {
+                self.may_be_denied |= answer.has_code_in(&[DENIAL_UNCONFIRMED]);
                 self.note_arrival(answer.error_code());
                 self.server_error = Some(answer);
                 reason
@@ -558,9 +574,10 @@ impl Unanswered {
 }
 
 impl From<Unanswered> for CodedError {
-    fn from(Unanswered { reasons, may_have_happened, code, is_own_overload, .. }: Unanswered) -> Self {
+    fn from(Unanswered { reasons, may_have_happened, code, is_own_overload, may_be_denied, .. }: Unanswered) -> Self {
         let reason = if reasons.is_empty() { "the deadline is too short".to_owned() } else { reasons.join("; ") };
-        Self { error: Error::Unavailable { reason, may_have_happened }, code, is_own_overload }
+        let never_fails_open = is_own_overload || may_be_denied;
+        Self { error: Error::Unavailable { reason, may_have_happened }, code, never_fails_open }
     }
 }
 

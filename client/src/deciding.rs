@@ -98,7 +98,7 @@ impl<'a> PendingDecision<'a> {
         let throttle = &self.caller.throttle;
         let is_covered = error.error.is_unavailable() && self.operation != Operation::Report;
         match self.caller.on_unavailable {
-            OnUnavailable::Allow if is_covered && !error.is_own_overload => {
+            OnUnavailable::Allow if is_covered && !error.never_fails_open => {
                 if throttle.is_due(Warning::OpenByClient) {
                     tracing::warn!(domain, %error, "requests are admitted without a decision; check the nodes");
                 }

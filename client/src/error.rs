@@ -84,14 +84,14 @@ pub struct CodedError {
     /// `None` if no node sent one: none responded, it is older than 0.5, or the client found the error itself. Also
     /// if no code holds for all attempts.
     pub code: Option<String>,
-    /// Whether the client's other calls may be why this one has no decision. A flood of requests must not lift their
-    /// limit, so it never fails open.
-    pub(crate) is_own_overload: bool,
+    /// The cluster may have denied the call, or the client's other calls may be why it has no decision. A flood of
+    /// requests must not lift their limit.
+    pub(crate) never_fails_open: bool,
 }
 
 impl From<Error> for CodedError {
     fn from(error: Error) -> Self {
-        Self { error, code: None, is_own_overload: false }
+        Self { error, code: None, never_fails_open: false }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::clock::Deadline;
 
 pub(crate) static NONCE_HEADER: HeaderName = HeaderName::from_static("quorate-nonce");
 /// Asks for a nonce. A cluster that has nonces charges nothing with it.
-const MISSING: u64 = 0;
+pub(crate) const MISSING: u64 = 0;
 /// For how long new calls take a nonce. The rest of its minute is for their retries.
 const FRESH: Duration = Duration::from_secs(10);
 
@@ -46,11 +46,6 @@ impl LatestNonce {
     pub fn replace(&self, nonce: u64) {
         *self.0.lock() = Some((nonce, Deadline::now().after(FRESH)));
     }
-}
-
-/// Whether a call must keep its nonce. With a later one, it could be charged after its first charge is forgotten.
-pub(crate) fn is_fixed(nonce: u64, may_have_happened: bool) -> bool {
-    nonce != MISSING && may_have_happened
 }
 
 pub(crate) fn of_headers(headers: &HeaderMap) -> Option<u64> {

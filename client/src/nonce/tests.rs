@@ -1,6 +1,8 @@
 use std::sync::Arc;
 
 use axum::response::IntoResponse as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
 
 use super::*;
 use crate::clock::tests::suspend;
@@ -11,13 +13,16 @@ enum Reply {
     Refuse(u64),
     Admit(u64),
     Fail,
+    FailOpen,
+    Unconfirmed,
+    ProxyDenial,
 }
 
 /// How long a request of the client `slow` takes: more than a quarter of the deadline, and less than half.
 const SLOW: Duration = Duration::from_secs(15);
 
-/// A client of a node that gives these replies and then fails, and the nonce of each request, or `-`.
-async fn node(builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mutex<Vec<String>>>) {
+/// A client of a node with two addresses that gives these replies and then fails, and the nonce of each request, or `-`.
+async fn node(mut builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mutex<Vec<String>>>) {
     let (replies, sent) = (Arc::<[Reply]>::from(replies), Arc::new(Mutex::new(Vec::new())));
     let noted = Arc::clone(&sent);
     let respond = async move |headers: HeaderMap, body: String| {
@@ -39,13 +44,18 @@ async fn node(builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mutex<V
                 let body = r#"{"admitted":true,"limits":[],"revision":1,"recorded":true,"repeated":false}"#;
                 ([(NONCE_HEADER.clone(), nonce.to_string())], body).into_response()
             }
+            Reply::FailOpen => r#"{"admitted":true,"limits":[],"unavailable":true}"#.into_response(),
+            Reply::Unconfirmed => (StatusCode::SERVICE_UNAVAILABLE, r#"{"code":"denial_unconfirmed"}"#).into_response(),
+            Reply::ProxyDenial => StatusCode::TOO_MANY_REQUESTS.into_response(),
             Reply::Fail => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
         }
     };
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let builder = builder.endpoint(format!("http://{}", listener.local_addr().unwrap()));
     let router = axum::Router::new().route("/v1/{route}", axum::routing::post(respond));
-    tokio::spawn(axum::serve(listener, router).into_future());
+    for _ in 0..2 {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        builder = builder.endpoint(format!("http://{}", listener.local_addr().unwrap()));
+        tokio::spawn(axum::serve(listener, router.clone()).into_future());
+    }
     (builder.deadline(Duration::from_secs(40)).build().unwrap(), sent)
 }
 
@@ -94,4 +104,40 @@ async fn refund_of_an_unanswered_reservation_has_its_nonce_and_ends_with_a_refus
     client.reserve(Check::client("a")).await.unwrap_err();
     assert!(client.drain(Duration::from_secs(30)).await);
     assert_eq!(*sent.lock(), ["0", "500", "500;retry", "500;retry"]);
+}
+
+#[tokio::test]
+async fn admission_by_a_policy_that_fails_open_does_not_outlast_a_refused_retry() {
+    use Reply::{FailOpen, Refuse};
+    let (client, sent) = node(Client::builder(), &[Refuse(500), FailOpen, Refuse(600)]).await;
+    client.check(once()).await.unwrap_err();
+    assert_eq!(*sent.lock(), ["0", "500", "500;retry"]);
+}
+
+#[tokio::test]
+async fn only_a_decision_admits_a_check_after_an_unconfirmed_denial() {
+    use Reply::{Admit, ProxyDenial, Refuse, Unconfirmed};
+    let replies = [Refuse(500), Unconfirmed, ProxyDenial, Admit(1)];
+    let (client, _) = node(Client::builder().on_unavailable(OnUnavailable::Allow), &replies).await;
+    assert!(!client.check(once()).await.unwrap().is_unavailable);
+}
+
+#[tokio::test]
+async fn check_is_not_admitted_if_a_pause_of_the_process_leaves_no_time_for_a_new_nonce() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let builder = Client::builder().endpoint(format!("http://{}", listener.local_addr().unwrap()));
+    let client = builder.on_unavailable(OnUnavailable::Allow).deadline(2 * SLOW).build().unwrap();
+    let refuse_and_pause = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        while stream.read_u8().await.unwrap() != b'}' {}
+        let body = r#"{"code":"stale_nonce","nonce":500}"#;
+        let response = format!("HTTP/1.1 409 Conflict\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        stream.write_all(response.as_bytes()).await.unwrap();
+        tokio::time::pause();
+        tokio::time::advance(3 * SLOW).await;
+        tokio::time::resume();
+        stream
+    };
+    let (result, _stream) = tokio::join!(client.check(once()), refuse_and_pause);
+    assert!(matches!(result, Err(Error::Unavailable { may_have_happened: false, .. })), "{result:?}");
 }
