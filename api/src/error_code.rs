@@ -154,9 +154,12 @@ pub enum ErrorCode {
     /// The cluster has forgotten the plans at this report's `time`, and cannot tell how much of it was included. Nothing was
     /// charged. Do not send it again. If the client owes anything for it, add that to its invoice or take it from its credit.
     PlanForgotten,
-    /// The request's `Quorate-Nonce` is 0, too old, or that of a denied retry, and its id is unknown. Nothing was changed.
+    /// The request's `Quorate-Nonce` is 0, too old, or that of a withdrawn request, and its id is unknown. Nothing was changed.
     /// Send it again with the error's `nonce`, unless an earlier copy may have been charged.
     StaleNonce,
+    /// The cluster denied a retry or a waiting check, and then did not confirm that it stays uncharged. It may have been
+    /// charged, or may still be. Do not fail open. Retry it if it has an idempotency key.
+    DenialUnconfirmed,
 }
 
 impl ErrorCode {

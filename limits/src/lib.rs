@@ -88,7 +88,7 @@ pub use log::encoded::{
     encode_outcomes,
 };
 pub use log::keys::{ExpiryChange, ExpiryCondition, KeyCommand, KeyOperation, KeyReply, Throttled};
-pub use log::nonce::Nonce;
+pub use log::nonce::{Nonce, SentNonce};
 pub use log::other_calendars::OtherCalendars;
 pub use log::outcome::{
     Attempted, CountersMax, Decision, Leased, LimitLabel, LimitState, Outcome, OverflowRole, PlanForgotten,

@@ -43,6 +43,9 @@ paths:
         When a node shuts down, its waiting requests get 503 `not_ready`, even if their policies fail open. Send these requests
         again to another node.
 
+        If the cluster stops deciding while a check waits, that check does not fail open as long as it is over its limit. It gets
+        429, or 503 `denial_unconfirmed` if it may have been charged.
+
         A retry with the same `id` may have another `wait`. `0s` is the same as no `wait`.
 
         ### Refunds

@@ -221,8 +221,9 @@ impl<'a> DecisionContext<'a> {
             account.set_keys_revision(row.revision);
             if source.tests_other_keys() {
                 account.prepay_keys();
-                account.set_keys_since(since);
-            } else if self.level.inherits_age_of_keys() && keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
+            }
+            let has_keys = keys.as_ref().is_some_and(|keys| !keys.is_empty());
+            if source.tests_other_keys() || (has_keys && self.level.inherits_age_of_keys()) {
                 account.set_keys_since(since);
             }
         }

@@ -17,7 +17,7 @@ use crate::log::bindings::BindingChange;
 pub use crate::log::charge::Charge;
 pub use crate::log::counter_id::CounterId;
 use crate::log::keys::KeyCommand;
-use crate::log::nonce::Nonce;
+use crate::log::nonce::{Nonce, SentNonce};
 use crate::log::overrides::OverrideChange;
 use crate::policy::costs::Costs;
 use crate::policy::staging::StagingCommand;
@@ -204,7 +204,7 @@ pub enum ReservationCommand {
     WaitingAttempt(Box<Attempt>),
     /// An attempt with a key. If the key is unknown, it is decided only while the nonce is valid. Needs
     /// [`EVERYDAY`](crate::base::level::EVERYDAY).
-    AttemptWithNonce(Box<Attempt>, AttemptKind, Nonce),
+    AttemptWithNonce(Box<Attempt>, AttemptKind, SentNonce),
     /// A retry was denied. Unless another copy of its request has been admitted, all copies with this nonce or an earlier one
     /// are refused from now on. Needs [`EVERYDAY`](crate::base::level::EVERYDAY).
     Withdraw(RequestKey, Nonce),
@@ -223,7 +223,7 @@ pub enum AttemptKind {
 
 impl ReservationCommand {
     /// The command for an attempt. Only one with a key may have a nonce.
-    pub fn of_attempt(attempt: Box<Attempt>, kind: AttemptKind, nonce: Option<Nonce>) -> Self {
+    pub fn of_attempt(attempt: Box<Attempt>, kind: AttemptKind, nonce: Option<SentNonce>) -> Self {
         match (nonce, kind) {
             (Some(nonce), _) => Self::AttemptWithNonce(attempt, kind, nonce),
             (None, AttemptKind::Immediate) => Self::Attempt(attempt),

@@ -14,6 +14,24 @@ const MILLISECOND_NS: u64 = 1_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Nonce(pub u64);
 
+/// The nonce of one copy of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SentNonce {
+    pub nonce: Nonce,
+    /// Whether an earlier copy may have been charged, or may still be.
+    pub is_retry: bool,
+}
+
+impl SentNonce {
+    pub fn first(nonce: Nonce) -> Self {
+        Self { nonce, is_retry: false }
+    }
+
+    pub fn retry(nonce: Nonce) -> Self {
+        Self { nonce, is_retry: true }
+    }
+}
+
 impl Nonce {
     /// From a client that asks for a nonce. It is never valid.
     pub const MISSING: Self = Self(0);

@@ -79,11 +79,11 @@ impl StateMachine {
                 ReservationOutcome::NotYet
             }
             ReservationCommand::Withdraw(key, nonce) => ledger.withdraw(key, nonce),
-            ReservationCommand::AttemptWithNonce(ref report, AttemptKind::Report, nonce) => {
-                return ledger.report(node, report, Some(nonce));
+            ReservationCommand::AttemptWithNonce(ref report, AttemptKind::Report, sent) => {
+                return ledger.report(node, report, Some(sent.nonce));
             }
-            ReservationCommand::AttemptWithNonce(ref attempt, kind, nonce) => {
-                return ledger.attempt(node, attempt, kind == AttemptKind::Waiting, Some(nonce));
+            ReservationCommand::AttemptWithNonce(ref attempt, kind, sent) => {
+                return ledger.attempt_with_nonce(node, attempt, kind == AttemptKind::Waiting, sent);
             }
             ReservationCommand::Lease(ref lease) => return ledger.lease(lease),
             ReservationCommand::Settle { reservation, hits } => {

@@ -106,25 +106,24 @@ impl Ledger<'_> {
     fn end(&mut self, id: ReservationId, ending: Ending, in_accounts: ReservationEnd) {
         let now = self.state.now;
         let is_charged = ending.uses_quota();
-        let mut uses_quota = false;
-        let mut had_charges = false;
+        let mut had_quota = false;
         let is_settled = !matches!(ending, Ending::Released);
         in_accounts.finish(self.state, is_settled, |state| {
             state.reservations.change_charges(id, |reservation, charges| {
                 reservation.ending = Some(ending);
                 reservation.end = reservation.end.min(now);
-                had_charges = !charges.is_empty();
                 for charge in charges.drain(..) {
                     if charge.algorithm == Algorithm::Concurrency {
                         state.slot_queues.freed(charge.counter, now);
                     } else {
-                        uses_quota = is_charged;
+                        had_quota = true;
                     }
                 }
             });
         });
+        let uses_quota = had_quota && is_charged;
         if !uses_quota && self.state.level.limits_records_without_quota() && self.full(id.0, false).is_some() {
-            self.forget_early(id, had_charges);
+            self.forget_early(id, had_quota);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The ids of requests that stand uncharged, and whose delayed copies must be refused although their nonce is valid.
+//! The ids of requests whose delayed copies must be refused although their nonce is valid.
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use crate::locks::{Acquire, LOCK_WAITERS_MAX, LockCommand, LockName, LockOutcome
 use crate::log::command::{
     Attempt, AttemptKind, Command, PolicyChange, RequestKey, ReservationCommand, ReservationId, Reserve,
 };
-use crate::log::nonce::Nonce;
+use crate::log::nonce::{Nonce, SentNonce};
 use crate::log::outcome::{Outcome, ReservationOutcome};
 use crate::machine::StateMachine;
 use crate::policy::accounts::AccountOptions;
@@ -173,22 +173,49 @@ fn what_uses_no_quota_gets_only_half_of_the_memory_and_a_domain_only_its_share()
     assert_eq!(send(&mut world, 6, 0, &client("a", 1)), (false, 1));
 }
 
+/// Whether a new reservation is made.
+fn reserve_with(world: &mut World, id: u128, sent: SentNonce) -> bool {
+    let attempt = Attempt { key: key(id), reserve: Some(ten_seconds(id)), ..world.attempt_of("a", 1) };
+    let command = ReservationCommand::AttemptWithNonce(Box::new(attempt), AttemptKind::Immediate, sent);
+    matches!(world.reservation(command), ReservationOutcome::Attempted(_))
+}
+
 #[test]
 fn copy_of_a_refunded_reservation_is_refused_although_its_record_had_no_room() {
     let mut world = wide_world(Algorithm::FixedWindow);
     fill(world.pass(SECOND), 2);
     let nonce = Nonce::at(ClusterTime(world.now));
-    let send = |world: &mut World, id: u128, nonce| {
-        let attempt = Attempt { key: key(id), reserve: Some(ten_seconds(id)), ..world.attempt_of("a", 1) };
-        let command = ReservationCommand::AttemptWithNonce(Box::new(attempt), AttemptKind::Immediate, nonce);
-        matches!(world.reservation(command), ReservationOutcome::Attempted(_))
-    };
-    assert!(send(&mut world, 1, nonce));
+    assert!(reserve_with(&mut world, 1, SentNonce::first(nonce)));
     world.pass(SECOND).settle(1, 0);
-    assert_eq!(
-        [(1, nonce), (2, nonce), (1, Nonce(nonce.0 + 1))].map(|(id, it)| send(&mut world, id, it)),
-        [false, true, true]
-    );
+    let copies = [(1, nonce), (2, nonce), (1, Nonce(nonce.0 + 1))];
+    assert_eq!(copies.map(|(id, it)| reserve_with(&mut world, id, SentNonce::first(it))), [false, true, true]);
+}
+
+#[test]
+fn copy_of_a_retried_reservation_of_slots_is_refused_although_its_record_had_no_room() {
+    let mut world = wide_world(Algorithm::Concurrency);
+    fill(world.pass(SECOND), 2);
+    let nonce = Nonce::at(ClusterTime(world.now));
+    let [first, retry] = [SentNonce::first(nonce), SentNonce::retry(nonce)];
+    // The retry makes the reservation, finds it, or finds it while it is being withdrawn.
+    let made = [(1, retry), (2, first), (2, retry), (3, first)].map(|(id, it)| reserve_with(&mut world, id, it));
+    assert_eq!(made, [true, true, false, true]);
+    world.reservation(ReservationCommand::Withdraw(key(3).unwrap(), nonce));
+    for id in 1..=3 {
+        world.pass(SECOND).settle(id, 0);
+        assert!(!reserve_with(&mut world, id, first), "{id}");
+        assert!(reserve_with(&mut world, id, SentNonce::first(Nonce(nonce.0 + 1))), "{id}");
+    }
+}
+
+#[test]
+fn reservations_of_slots_that_were_sent_once_take_no_room_from_the_retries_of_others() {
+    let mut world = wide_world(Algorithm::Concurrency);
+    fill(world.pass(SECOND), 2);
+    let first = SentNonce::first(Nonce::at(ClusterTime(world.now)));
+    assert!(reserve_with(&mut world, 1, first));
+    world.settle(1, 0);
+    assert!(reserve_with(&mut world, 1, first), "its id has left nothing behind");
 }
 
 #[test]
@@ -204,7 +231,7 @@ fn report_with_a_nonce_is_refused_if_nothing_can_remember_it() {
     let mut report = client("a", 1);
     report.descriptors[0].is_report = true;
     let attempt = Box::new(Attempt { key: key(1), ..world.attempt_for(&report) });
-    let nonce = Nonce::at(ClusterTime(world.now));
+    let nonce = SentNonce::first(Nonce::at(ClusterTime(world.now)));
     let before = world.remaining("a");
     let outcome = world.reservation(ReservationCommand::AttemptWithNonce(attempt.clone(), AttemptKind::Report, nonce));
     assert!(matches!(outcome, ReservationOutcome::Full { .. }), "{outcome:?}");

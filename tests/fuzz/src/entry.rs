@@ -6,8 +6,8 @@ use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, INVOICES};
 use quorate_limits::{
     AccountChange, AccountCommand, AccountOptions, Adjust, Algorithm, Attempt, AttemptKind, Batch, Calendar,
     ClusterTime, Command, Date, Descriptor, KeyMatch, Limit, Matched, Nonce, Overflow, Override, Owner, Part, Period,
-    Policy, PolicyChange, Request, ReservationCommand, ReservationId, Reserve, Settings, SpentAt, StateMachine,
-    ValueMatch,
+    Policy, PolicyChange, Request, ReservationCommand, ReservationId, Reserve, SentNonce, Settings, SpentAt,
+    StateMachine, ValueMatch,
 };
 
 use crate::sample::{RUN, SESSION, policy};
@@ -102,7 +102,9 @@ impl Entry {
         entry.send(ReservationCommand::WaitingAttempt(Box::new(entry.attempt("free", 1, false))).into());
         let key = entry.state.rules().request_key("client", "default", "1", b"");
         let attempt = Box::new(Attempt { key: Some(key), ..entry.attempt("free", 1, false) });
-        entry.send(ReservationCommand::AttemptWithNonce(attempt, AttemptKind::Waiting, Nonce(1)).into());
+        entry.send(
+            ReservationCommand::AttemptWithNonce(attempt, AttemptKind::Waiting, SentNonce::retry(Nonce(1))).into(),
+        );
         entry.send(ReservationCommand::Withdraw(key, Nonce(1)).into());
         entry.check("free", 1);
         entry

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_limits::{Date, LockCommand, Nonce, OverrideChange, Owner, PolicyChange, Request, ReservationCommand};
+use quorate_limits::{
+    Date, LockCommand, Nonce, OverrideChange, Owner, PolicyChange, Request, ReservationCommand, SentNonce,
+};
 use quorate_model::Generator;
 use quorate_node_platform::Platform as _;
 use quorate_node_replica::admission::{AttemptOptions, AttemptVerdict, PolicySelector, Reservation, Unavailable};
@@ -123,8 +125,7 @@ async fn attempt(run: &Run, generator: &mut Generator) {
         let options = AttemptOptions {
             is_partial,
             key,
-            nonce,
-            is_retry: copy > 0,
+            nonce: nonce.map(|nonce| SentNonce { nonce, is_retry: copy > 0 }),
             reservation: reservation.clone(),
             is_patient: false,
         };

@@ -443,6 +443,11 @@ pub enum UnavailableReason {
     OlderMembers,
     #[error("the outcome is unknown: this node's session with its cluster ended in the meantime")]
     OutcomeLost,
+    #[error(
+        "the request was denied, but the cluster has not confirmed that it stays uncharged; do not admit it, and retry it \
+         if it has an id"
+    )]
+    DenialUnconfirmed,
     #[error("the cluster stopped accepting a large change after a part of it")]
     Interrupted,
     /// The answer does not match the request.
@@ -454,7 +459,7 @@ impl UnavailableReason {
     pub fn may_have_taken_effect(self) -> bool {
         // Exhaustive, so that a new reason needs a decision.
         match self {
-            Self::Deadline | Self::OutcomeLost | Self::Interrupted | Self::Internal => true,
+            Self::Deadline | Self::OutcomeLost | Self::DenialUnconfirmed | Self::Interrupted | Self::Internal => true,
             Self::NotJoined
             | Self::Removed
             | Self::Stopping

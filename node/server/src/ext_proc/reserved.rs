@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_limits::binding::Binding;
-use quorate_limits::{Costs, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome};
+use quorate_limits::{
+    Costs, Nonce, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, SentNonce,
+};
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{AttemptOptions, Reservation, Unavailable};
 use quorate_node_replica::node::Node;
@@ -105,8 +107,8 @@ impl Reserved {
             descriptor.costs = self.without_constants(&descriptor.costs);
         }
         let key = Some(self.key(node, "reserve", expired));
-        // The settlement has just been answered, so this node's nonce is recent.
-        let nonce = node.limiter().nonce();
+        // The settlement has just been answered, so this node's nonce is recent. Any attempt may be a retry.
+        let nonce = node.limiter().nonce().map(SentNonce::retry);
         let options =
             AttemptOptions { key, nonce, reservation: Some(reservation(self.ttl)), ..AttemptOptions::default() };
         let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
@@ -129,11 +131,19 @@ impl Reserved {
             (descriptor.costs, descriptor.is_report) = (costs.clone(), true);
         }
         let key = Some(self.key(node, "report", expired));
-        // A nonce could expire in an outage, and the costs would be lost. An account remembers the key for a day.
-        let reported = until_answered(|| node.limiter().report(&request, key, None, DECISION_DEADLINE)).await?;
-        let report = reported.map_err(|_| "reservations have used up their memory in this cluster")?;
+        let request = &request;
+        let send = |nonce| until_answered(move || node.limiter().report(request, key, Some(nonce), DECISION_DEADLINE));
+        // This node's own nonce is old if it is cut off, so it asks the leader. A cluster without nonces charges this at once.
+        let mut reported = send(Nonce::MISSING).await?;
+        if let Err(ReservationOutcome::StaleNonce(current)) = reported {
+            reported = send(current).await?;
+        }
+        let report = reported.map_err(|refusal| match refusal {
+            ReservationOutcome::StaleNonce(_) => "the cluster was unavailable until it could have forgotten the report",
+            _ => "reservations have used up their memory in this cluster",
+        })?;
         if !report.is_repeated {
-            callers.check_report(&request, &report.verdict);
+            callers.check_report(request, &report.verdict);
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 use quorate_api::http::{CheckAnswer, CheckBody, CheckRequest, ErrorBody, PlainChecks};
-use quorate_limits::{OnUnavailable, Request};
+use quorate_limits::{OnUnavailable, Request, SentNonce};
 use quorate_node_replica::admission::{Unavailable, UnavailableReason, Verdict};
 
 use super::answer::{BoundedBody, HandlerResult, bad_request};
@@ -16,7 +16,6 @@ use super::check_json::{Granted, allowed, bounded, is_valid, respond, status_of,
 use super::error_codes::HasCode as _;
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
-use super::nonce::SentNonce;
 use super::{BODY_BYTES_MAX, CHECK_BODY_BYTES_MAX, HttpState, SharedHttpState, answer, combined, holds};
 use crate::access::Sender;
 use crate::half_close::{Connection, SharedStream};

@@ -28,6 +28,7 @@ impl HasCode for UnavailableReason {
             Self::PlanForgotten(_) => ErrorCode::PlanForgotten,
             Self::OlderMembers => ErrorCode::OlderMembers,
             Self::OutcomeLost | Self::Interrupted => ErrorCode::OutcomeUnknown,
+            Self::DenialUnconfirmed => ErrorCode::DenialUnconfirmed,
             Self::Internal => ErrorCode::Internal,
         }
     }
@@ -150,8 +151,17 @@ mod tests {
         use UnavailableReason::*;
         let too_large = TooLarge(quorate_limits::TooLarge { bytes: 2, max: 1 });
         let refused = [NotJoined, Removed, AwaitsPolicies, NoDate, Overloaded, CountersFull, DiskFull, OlderMembers];
-        let uncertain = [ErrorCode::DeadlineExceeded, ErrorCode::OutcomeUnknown, ErrorCode::Internal];
-        for reason in refused.into_iter().chain([Stopping, too_large, Deadline, OutcomeLost, Interrupted, Internal]) {
+        let uncertain =
+            [ErrorCode::DeadlineExceeded, ErrorCode::OutcomeUnknown, ErrorCode::DenialUnconfirmed, ErrorCode::Internal];
+        for reason in refused.into_iter().chain([
+            Stopping,
+            too_large,
+            Deadline,
+            OutcomeLost,
+            DenialUnconfirmed,
+            Interrupted,
+            Internal,
+        ]) {
             assert_eq!(uncertain.contains(&reason.code()), reason.may_have_taken_effect(), "{reason:?}");
         }
     }

@@ -16,7 +16,7 @@ use quorate_api::http::{
 use quorate_api::locks::{ReleasedAnswer, RenewedAnswer};
 use quorate_api::usage::{HeldCharge, HoldList, LiveHold};
 use quorate_limits::{
-    Override, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX,
+    Override, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, Rules, SLOTS_MAX, SentNonce,
 };
 use quorate_node_replica::admission::{
     AttemptOptions, AttemptResult, AttemptVerdict, Reservation, Unavailable, UnavailableReason,
@@ -28,7 +28,7 @@ use super::check_json::{self, Granted, bounded, status_of};
 use super::guard::{Callers, refuse};
 use super::idempotency_key::IdempotencyKey;
 use super::locks::{ID_BYTES_MAX, NAME_BYTES_MAX, TTL, WAIT_MAX, nanos, own_seconds, seconds, span, text};
-use super::nonce::{NonceHeader, SentNonce, refuse_stale};
+use super::nonce::{NonceHeader, refuse_stale};
 use super::{BODY_BYTES_MAX, DECISION_DEADLINE, HttpState, SharedHttpState, answer, older_members};
 use crate::access::Sender;
 use crate::half_close::Connection;
@@ -143,9 +143,7 @@ pub(super) async fn attempt(
     let is_reservation = hold.is_some();
     let reservation = hold.map(|hold| reservation(hold, &request, &rules)).transpose().map_err(bad_request)?;
     let wait = reservation.as_ref().map_or(check_wait, |reservation| reservation.wait);
-    let is_retry = nonce.is_some_and(|sent| sent.is_retry);
-    let nonce = nonce.map(|sent| sent.nonce);
-    let options = AttemptOptions { is_partial, key, nonce, is_retry, reservation, is_patient };
+    let options = AttemptOptions { is_partial, key, nonce, reservation, is_patient };
     let limiter = http_state.node.limiter();
     let outcome = async {
         if check_wait.is_zero() {

@@ -7,7 +7,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Response, StatusCode};
 use quorate_api::http::{ErrorBody, ErrorCode};
-use quorate_limits::Nonce;
+use quorate_limits::{Nonce, SentNonce};
 
 use super::HttpState;
 use super::answer::{self, BadRequest, bad_request};
@@ -21,26 +21,16 @@ pub enum NonceHeader {
     Given(SentNonce),
 }
 
-#[derive(Clone, Copy)]
-pub struct SentNonce {
-    pub nonce: Nonce,
-    /// Whether an earlier copy of the request may have been charged, or may still be.
-    pub is_retry: bool,
-}
-
-impl SentNonce {
-    fn parse(text: &str) -> Option<Self> {
-        let (number, parameter) =
-            text.split_once(';').map_or((text, None), |(number, rest)| (number, Some(rest.trim())));
-        let nonce = Nonce(number.parse().ok()?);
-        parameter.is_none_or(|it| it == "retry").then_some(Self { nonce, is_retry: parameter.is_some() })
-    }
+fn parse(text: &str) -> Option<SentNonce> {
+    let (number, parameter) = text.split_once(';').map_or((text, None), |(number, rest)| (number, Some(rest.trim())));
+    let nonce = Nonce(number.parse().ok()?);
+    parameter.is_none_or(|it| it == "retry").then_some(SentNonce { nonce, is_retry: parameter.is_some() })
 }
 
 impl NonceHeader {
     pub fn of(headers: &HeaderMap) -> Self {
         let Some(value) = headers.get(NAME) else { return Self::Absent };
-        value.to_str().ok().and_then(SentNonce::parse).map_or(Self::Invalid, Self::Given)
+        value.to_str().ok().and_then(parse).map_or(Self::Invalid, Self::Given)
     }
 
     pub(super) fn nonce(self) -> Result<Option<SentNonce>, BadRequest> {

@@ -1,7 +1,7 @@
 //! The nonces of a history's requests.
 
 use quorate_limits::feature_level::EVERYDAY;
-use quorate_limits::{AttemptKind, Charge, ClusterTime, Nonce, ReservationCommand};
+use quorate_limits::{AttemptKind, Charge, ClusterTime, Nonce, ReservationCommand, SentNonce};
 
 use super::History;
 
@@ -31,6 +31,10 @@ impl History {
             }
             return ReservationCommand::Withdraw(key, nonce);
         }
-        ReservationCommand::AttemptWithNonce(Box::new(attempt.clone()), kind, nonce)
+        ReservationCommand::AttemptWithNonce(
+            Box::new(attempt.clone()),
+            kind,
+            SentNonce { nonce, is_retry: key.id % 2 == 0 },
+        )
     }
 }

@@ -105,8 +105,9 @@ impl Model {
                 return self.attempt(attempt, outcome);
             }
             ReservationCommand::Report(attempt) => return self.report(attempt, outcome),
-            ReservationCommand::AttemptWithNonce(attempt, kind, nonce) => {
-                return self.attempt_with_nonce(attempt, *kind, *nonce, outcome);
+            ReservationCommand::AttemptWithNonce(attempt, kind, sent) => {
+                // A known key gets its first answer, so the mark of a retry changes no outcome while there is memory.
+                return self.attempt_with_nonce(attempt, *kind, sent.nonce, outcome);
             }
             ReservationCommand::Withdraw(key, nonce) => return self.withdraw(*key, *nonce, outcome),
             ReservationCommand::Lease(lease) => {

@@ -8,7 +8,7 @@ use quorate_limits::{
     Charge, ClusterTime, Command, Consistency, Costs, Date, Descriptor, Event, Lease, LockCommand, LockName,
     LockOutcome, LockQuery, Matched, Nonce, OnExpiry, OnUnavailable, Outcome, Override, OverrideChange, Owner, Part,
     PartOutcome, PeriodSpan, Policy, PolicyChange, PolicyName, QuotaOverride, Request, ReservationCommand,
-    ReservationId, ReservationOutcome, Reserve, Restore, Run, SessionId, Settings, StateMachine,
+    ReservationId, ReservationOutcome, Reserve, Restore, Run, SentNonce, SessionId, Settings, StateMachine,
 };
 
 use super::accounts::hidden;
@@ -368,7 +368,8 @@ impl Cluster {
                 let key = has_id.then(|| late_copies::key_of(self, name));
                 let reserve = Some(Reserve { reservation, ttl_ns, slots: 1, wait_ns: 0 });
                 let attempt = Box::new(Attempt { revision, charges, partial, key, reserve, owner });
-                ReservationCommand::of_attempt(attempt, AttemptKind::Immediate, self.nonce.filter(|_| has_id)).into()
+                let nonce = self.nonce.filter(|_| has_id).map(SentNonce::retry);
+                ReservationCommand::of_attempt(attempt, AttemptKind::Immediate, nonce).into()
             }
             (Step::Lease { .. }, _) if is_leased => {
                 ReservationCommand::Lease(Box::new(Lease { reservation, revision, charges })).into()

@@ -1,6 +1,8 @@
 //! What is done with a matched request, and its command.
 
-use quorate_limits::{Attempt, AttemptKind, Command, EncodedCommands, Matched, Nonce, ReservationCommand, TooLarge};
+use quorate_limits::{
+    Attempt, AttemptKind, Command, EncodedCommands, Matched, ReservationCommand, SentNonce, TooLarge,
+};
 
 use super::reset_scope::ResetScope;
 use crate::admission::{Consistency, REQUEST_BYTES_MAX};
@@ -24,7 +26,7 @@ pub enum Operation<'a> {
 #[derive(Clone)]
 pub struct UnmatchedAttempt {
     pub attempt: Attempt,
-    pub nonce: Option<Nonce>,
+    pub nonce: Option<SentNonce>,
 }
 
 /// How long a request whose policies fail open waits for the leader.

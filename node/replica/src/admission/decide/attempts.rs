@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, RESERVATIONS};
 use quorate_limits::{
     Attempt, AttemptKind, Command, LiveReservation, Nonce, Request, RequestKey, ReservationCommand, ReservationId,
-    ReservationOutcome, Reserve, SmallVec,
+    ReservationOutcome, Reserve, SentNonce, SmallVec,
 };
 use quorate_node_platform::Platform;
 
@@ -23,9 +23,7 @@ pub struct AttemptOptions {
     /// Charge fewer hits if not all of them are left.
     pub is_partial: bool,
     pub key: Option<RequestKey>,
-    pub nonce: Option<Nonce>,
-    /// An earlier copy with the same key and nonce got no response. After a denial, it is not charged.
-    pub is_retry: bool,
+    pub nonce: Option<SentNonce>,
     pub reservation: Option<Reservation>,
     /// Wait the whole deadline even in an outage. A caller that repeats the request elsewhere when it times out may get a
     /// decision there, while it would accept an admission without one.
@@ -87,11 +85,11 @@ impl<P: Platform> Limiter<P> {
     ) -> AttemptResult {
         let reserves = options.reservation.is_some();
         let patience = if options.is_patient || reserves { Patience::WholeDeadline } else { Patience::UntilOutage };
-        let retry = options.key.zip(options.nonce).filter(|(_, nonce)| options.is_retry && *nonce != Nonce::MISSING);
-        let retry = retry.map(|(key, nonce)| Retry { key, nonce, began: P::now(), time: wait + deadline });
         let Some(attempt) = self.new_attempt(request, options).await? else {
             return Ok(Err(ReservationOutcome::NotYet));
         };
+        let retry = attempt.attempt.key.zip(attempt.nonce).filter(|(_, sent)| sent.is_retry);
+        let retry = retry.map(|(key, sent)| Retry { key, nonce: sent.nonce, began: P::now(), time: wait + deadline });
         let mut answer = if wait.is_zero() {
             self.attempt_once(
                 request,
@@ -143,9 +141,9 @@ impl<P: Platform> Limiter<P> {
         &self,
         partial: bool,
         key: Option<RequestKey>,
-        nonce: Option<Nonce>,
+        nonce: Option<SentNonce>,
     ) -> UnmatchedAttempt {
-        let nonce = nonce.filter(|nonce| key.is_some() && (*nonce != Nonce::MISSING || self.nonce().is_some()));
+        let nonce = nonce.filter(|sent| key.is_some() && (sent.nonce != Nonce::MISSING || self.nonce().is_some()));
         let attempt = Attempt { revision: 0, charges: SmallVec::new(), partial, key, reserve: None, owner: None };
         UnmatchedAttempt { attempt, nonce }
     }

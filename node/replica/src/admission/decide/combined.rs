@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_limits::{AttemptKind, EncodedCommands, Matched, Nonce, Request, RequestKey, Rules};
+use quorate_limits::{AttemptKind, EncodedCommands, Matched, Nonce, Request, RequestKey, Rules, SentNonce};
 use quorate_node_platform::Platform;
 
 use super::action::{Action, Operation, Patience, UnmatchedAttempt};
@@ -41,7 +41,8 @@ impl CombinedCheck {
     }
 
     fn attempt<P: Platform>(&self, limiter: &Limiter<P>) -> Option<UnmatchedAttempt> {
-        self.is_attempt().then(|| limiter.unmatched_attempt(self.is_partial, self.key, self.nonce))
+        self.is_attempt()
+            .then(|| limiter.unmatched_attempt(self.is_partial, self.key, self.nonce.map(SentNonce::first)))
     }
 
     fn is_attempt(&self) -> bool {

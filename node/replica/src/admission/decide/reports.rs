@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::feature_level::{ACCOUNTS, INVOICES};
-use quorate_limits::{AttemptKind, Nonce, Outcome, Request, RequestKey, ReservationOutcome};
+use quorate_limits::{AttemptKind, Nonce, Outcome, Request, RequestKey, ReservationOutcome, SentNonce};
 use quorate_node_platform::Platform;
 
 use super::action::{Action, Operation, Patience};
@@ -49,7 +49,7 @@ impl<P: Platform> Limiter<P> {
         if !self.reaches(ACCOUNTS).await {
             return Err(UnavailableReason::OlderMembers.into());
         }
-        let attempt = self.unmatched_attempt(false, key, nonce);
+        let attempt = self.unmatched_attempt(false, key, nonce.map(SentNonce::first));
         let is_remembered = attempt.nonce.is_some() || self.consensus.state().feature_level().remembers_reports();
         let operation =
             Operation::Attempt(&attempt, if is_remembered { AttemptKind::Report } else { AttemptKind::Immediate });

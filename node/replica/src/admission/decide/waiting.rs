@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future;
 use openraft_rt::Instant as _;
 use quorate_limits::feature_level::EVERYDAY;
-use quorate_limits::{Attempt, AttemptKind, Costs, Matched, Nonce, Request, Reserve, Rules};
+use quorate_limits::{Attempt, AttemptKind, Costs, Matched, Request, Reserve, Rules, SentNonce};
 use quorate_node_platform::{Instant, Platform};
 use tokio::sync::Notify;
 
@@ -40,7 +40,7 @@ pub struct Waiter<'a, P: Platform> {
     limiter: &'a Limiter<P>,
     request: &'a Request,
     attempt: &'a Attempt,
-    nonce: Option<Nonce>,
+    nonce: Option<SentNonce>,
     began: Instant<P>,
     wait: Duration,
     place: Option<QueuePosition>,
@@ -70,7 +70,8 @@ impl<'a, P: Platform> Waiter<'a, P> {
             let denial = self.wait_for_turn(deadline).await?;
             // If the last attempt of a check that fails open got no answer, a denial could hide its charge. So it is not sent in vain.
             let is_last = was_denied && self.left().is_zero();
-            if let Some(verdict) = denial.or_else(|| is_last.then(|| self.own_denial()).flatten()) {
+            let own = is_last.then(|| self.own_denial()).flatten();
+            if let Some(verdict) = denial.or(own.filter(|own| fails_open(own.rules(), &own.matched().charges))) {
                 return Ok(Ok(AttemptVerdict { verdict, hits: 0, reservation: None, is_queued: false }));
             }
             let sent = P::now();
@@ -129,20 +130,26 @@ impl<'a, P: Platform> Waiter<'a, P> {
     /// A check does not fail open at a node that is stopping, nor while the cluster's denial of it lasts.
     fn undecided(&self, unavailable: Unavailable, was_denied: bool) -> Unavailable {
         let reason = unavailable.reason;
-        if self.limiter.waiters.is_closed() {
-            // `Stopping` promises that nothing was charged.
-            return if reason.may_have_taken_effect() { reason } else { UnavailableReason::Stopping }.into();
+        let is_stopping = self.limiter.waiters.is_closed();
+        // `Stopping` promises that nothing was charged.
+        if is_stopping && !reason.may_have_taken_effect() {
+            UnavailableReason::Stopping.into()
+        } else if was_denied && self.own_denial().is_some() {
+            UnavailableReason::DenialUnconfirmed.into()
+        } else if is_stopping {
+            reason.into()
+        } else {
+            unavailable
         }
-        if was_denied && self.own_denial().is_some() { reason.into() } else { unavailable }
     }
 
-    /// This node's own denial of a check that fails open.
+    /// This node's own denial of a check.
     fn own_denial(&self) -> Option<Verdict> {
         if self.attempt.reserve.is_some() || self.is_answered() {
             return None;
         }
         let rules = self.limiter.consensus.state().rules();
-        let least = Some(self.least(&rules)).filter(|least| fails_open(&rules, &least.charges))?;
+        let least = self.least(&rules);
         let denial = self.limiter.own_denial(&least)?;
         Some(Verdict::new(rules, least, denial))
     }
@@ -216,7 +223,8 @@ impl<'a, P: Platform> Waiter<'a, P> {
     /// The queue of requests that a new one must not pass. `None` if it takes nothing from them, if it has its answer already,
     /// or if it will be denied or refused whatever they get.
     fn queue_of_others(&self) -> Option<Queue> {
-        let is_stale = self.nonce.is_some_and(|nonce| nonce.has_expired(self.limiter.consensus.state().applied_time()));
+        let is_stale =
+            self.nonce.is_some_and(|sent| sent.nonce.has_expired(self.limiter.consensus.state().applied_time()));
         if is_stale || (self.request.hits <= 0 && !self.request.spends()) {
             return None;
         }

@@ -8,7 +8,7 @@ use quorate_node_platform::{Instant, Platform};
 
 use super::attempt_verdict::{AttemptResult, AttemptVerdict};
 use super::round::Evaluated;
-use crate::admission::Limiter;
+use crate::admission::{Limiter, UnavailableReason};
 
 /// A request whose earlier copy got no response.
 pub(super) struct Retry<P: Platform> {
@@ -34,7 +34,8 @@ impl<P: Platform> Limiter<P> {
         let Retry { key, nonce, began, time } = retry;
         let command = ReservationCommand::Withdraw(key, nonce).into();
         let waited = P::now().saturating_duration_since(began);
-        let outcome = self.one(&self.commits, "for a withdrawal", command, began + time).await?;
+        let outcome = self.one(&self.commits, "for a withdrawal", command, began + time).await;
+        let outcome = outcome.map_err(|_| UnavailableReason::DenialUnconfirmed)?;
         if outcome == ReservationOutcome::Withdrawn {
             return Ok(answer);
         }

@@ -1,8 +1,9 @@
 //! Copies of a request that arrive after its id is forgotten, or after its retry was denied.
 
 use futures::join;
-use quorate_limits::{Nonce, OnUnavailable, RequestKey, ReservationOutcome};
+use quorate_limits::{Nonce, OnUnavailable, RequestKey, ReservationOutcome, SentNonce};
 use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::UnavailableReason;
 use quorate_simulation::Sim;
 use quorate_simulation::scenarios::cluster::{FOLLOWER, OTHER_FOLLOWER};
 
@@ -14,6 +15,7 @@ fn key(cluster: &Cluster, id: &str) -> RequestKey {
 
 /// Whether a check is admitted.
 async fn send(cluster: &Cluster, host: usize, id: &str, nonce: Option<Nonce>) -> Result<bool, ReservationOutcome> {
+    let nonce = nonce.map(SentNonce::first);
     let options = AttemptOptions { key: Some(key(cluster, id)), nonce, ..AttemptOptions::default() };
     let answer = cluster.node(host).node.limiter().check_and_wait(&request(1), options, WAIT, DEADLINE).await;
     answer.unwrap().map(|it| it.verdict.admitted)
@@ -21,7 +23,8 @@ async fn send(cluster: &Cluster, host: usize, id: &str, nonce: Option<Nonce>) ->
 
 /// Whether the retry of a check is admitted.
 async fn retry(cluster: &Cluster, id: &str, nonce: Option<Nonce>, wait: Duration) -> Result<bool, Unavailable> {
-    let options = AttemptOptions { key: Some(key(cluster, id)), nonce, is_retry: true, ..AttemptOptions::default() };
+    let nonce = nonce.map(SentNonce::retry);
+    let options = AttemptOptions { key: Some(key(cluster, id)), nonce, ..AttemptOptions::default() };
     let answer = cluster.node(FOLLOWER).node.limiter().check_and_wait(&request(1), options, wait, DEADLINE).await?;
     Ok(answer.unwrap().verdict.admitted)
 }
@@ -137,6 +140,6 @@ fn retry_that_cannot_be_withdrawn_is_neither_denied_nor_admitted() {
     with_policies(&[open], async |cluster| {
         let nonce = Some(new_nonce(cluster).await);
         let result = retry_behind_others(cluster, nonce, async { cluster.world().cut_off(FOLLOWER) }).await;
-        assert_eq!(result.map_err(|it| it.on_unavailable), Err(OnUnavailable::Deny));
+        assert_eq!(result, Err(UnavailableReason::DenialUnconfirmed.into()));
     });
 }

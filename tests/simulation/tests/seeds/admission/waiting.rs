@@ -131,7 +131,17 @@ fn denied_check_that_moves_up_in_an_outage_does_not_fail_open() {
         let [short, long] = [2, 30].map(|seconds| check(cluster, FOLLOWER, 1, Duration::from_secs(seconds)));
         let (short, long, ()) = join!(short, long, outage);
         assert!(!short.unwrap().admitted);
-        assert_eq!(long.err().map(|it| it.on_unavailable), Some(OnUnavailable::Deny));
+        assert_eq!(long.err(), Some(UnavailableReason::DenialUnconfirmed.into()));
+    });
+}
+
+#[test]
+fn denied_check_that_fails_closed_tells_its_client_not_to_fail_open() {
+    with_policies(&[Policy { on_unavailable: OnUnavailable::Deny, ..failing_open(600) }], async |cluster| {
+        reserve(cluster, FOLLOWER, 1, Duration::ZERO).await.unwrap();
+        let outage = after(200, async { cluster.world().cut_off(FOLLOWER) });
+        let (result, ()) = join!(check(cluster, FOLLOWER, 1, Duration::from_secs(2)), outage);
+        assert_eq!(result.err(), Some(UnavailableReason::DenialUnconfirmed.into()));
     });
 }
 
