@@ -133,6 +133,7 @@ impl Reserved {
         let key = Some(self.key(node, "report", expired));
         let request = &request;
         let send = |nonce| until_answered(move || node.limiter().report(request, key, Some(nonce), DECISION_DEADLINE));
+        // With a nonce, a long outage loses the costs, which is logged. Without one it could bill them twice, unnoticed.
         // This node's own nonce is old if it is cut off, so it asks the leader. A cluster without nonces charges this at once.
         let mut reported = send(Nonce::MISSING).await?;
         if let Err(ReservationOutcome::StaleNonce(current)) = reported {

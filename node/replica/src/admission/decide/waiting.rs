@@ -65,7 +65,8 @@ impl<'a, P: Platform> Waiter<'a, P> {
         let limiter = self.limiter;
         let _counted = self.attempt.reserve.is_none().then(|| limiter.waiters.count_check());
         self.place = self.queue_of_others().map(|queue| limiter.turns.join(queue));
-        let mut was_denied = false;
+        // Behind others, their denial counts as its own.
+        let mut was_denied = self.place.is_some();
         loop {
             let denial = self.wait_for_turn(deadline).await?;
             // If the last attempt of a check that fails open got no answer, a denial could hide its charge. So it is not sent in vain.

@@ -136,6 +136,19 @@ fn denied_check_that_moves_up_in_an_outage_does_not_fail_open() {
 }
 
 #[test]
+fn check_that_waits_behind_another_does_not_fail_open_before_its_first_attempt() {
+    let mut open = Policy { on_unavailable: OnUnavailable::Allow, ..policy("open", Algorithm::TokenBucket, 10, 40) };
+    open.limits[0].burst = 10;
+    with_policies(&[open], async |cluster| {
+        assert!(decide(cluster, FOLLOWER, 10).await.admitted);
+        let first = check(cluster, FOLLOWER, 1, Duration::from_secs(5));
+        let second = after(200, check(cluster, FOLLOWER, 5, Duration::from_secs(22)));
+        let outage = after(400, async { cluster.world().cut_off(FOLLOWER) });
+        assert_eq!(join!(first, second, outage).1.err(), Some(UnavailableReason::DenialUnconfirmed.into()));
+    });
+}
+
+#[test]
 fn denied_check_that_fails_closed_tells_its_client_not_to_fail_open() {
     with_policies(&[Policy { on_unavailable: OnUnavailable::Deny, ..failing_open(600) }], async |cluster| {
         reserve(cluster, FOLLOWER, 1, Duration::ZERO).await.unwrap();
