@@ -11,7 +11,7 @@ use crate::base::domain_memory::domain_of;
 use crate::decide::{DecisionContext, Writes, enforced, left, outcome_of};
 use crate::locks::OWNER_LOCKS_MAX;
 use crate::log::command::{Attempt, Charge, RequestKey, Reserve};
-use crate::log::nonce::Nonce;
+use crate::log::nonce::{Nonce, SentNonce};
 use crate::log::outcome::{Attempted, Decision, LimitLabel, Outcome, ReservationOutcome};
 use crate::policy::{Algorithm, Enforcement};
 use crate::tables::reservation_table::Reservation;
@@ -87,6 +87,18 @@ impl Ledger<'_> {
             self.keep_answer(key, &charges, &attempted, uses_quota);
         }
         Outcome::Reservation(ReservationOutcome::Attempted(attempted))
+    }
+
+    /// See [`ReservationCommand::AttemptWithNonce`](crate::ReservationCommand::AttemptWithNonce).
+    pub fn attempt_with_nonce(&mut self, node: u64, attempt: &Attempt, waits: bool, sent: SentNonce) -> Outcome {
+        let outcome = self.attempt(node, attempt, waits, Some(sent.nonce));
+        if let (Some(key), Outcome::Reservation(outcome)) = (attempt.key, &outcome)
+            && sent.is_retry
+            && !attempt.charges.is_empty()
+        {
+            self.withdraw_other_copies(key, sent.nonce, outcome);
+        }
+        outcome
     }
 
     /// The outcome if the request needs a record for which there is no memory, or its owner has too many.

@@ -1,9 +1,9 @@
 //! Keeps a delayed copy of a request from being charged: after its key is forgotten, or after its client has got a denial.
 
 use super::Ledger;
-use crate::log::command::{Attempt, RequestKey, ReservationId};
-use crate::log::nonce::{Nonce, SentNonce};
-use crate::log::outcome::{Outcome, ReservationOutcome};
+use crate::log::command::{RequestKey, ReservationId};
+use crate::log::nonce::Nonce;
+use crate::log::outcome::ReservationOutcome;
 
 impl Ledger<'_> {
     /// The refusal of a check or reservation with an unknown key, if that key may have been forgotten or withdrawn.
@@ -23,18 +23,6 @@ impl Ledger<'_> {
         (is_refused || !nonce.is_valid(now)).then(|| ReservationOutcome::StaleNonce(Nonce::at(now)))
     }
 
-    /// See [`ReservationCommand::AttemptWithNonce`](crate::ReservationCommand::AttemptWithNonce).
-    pub fn attempt_with_nonce(&mut self, node: u64, attempt: &Attempt, waits: bool, sent: SentNonce) -> Outcome {
-        let outcome = self.attempt(node, attempt, waits, Some(sent.nonce));
-        if let (Some(key), Outcome::Reservation(outcome)) = (attempt.key, &outcome)
-            && sent.is_retry
-            && !attempt.charges.is_empty()
-        {
-            self.withdraw_other_copies(key, sent.nonce, outcome);
-        }
-        outcome
-    }
-
     /// See [`ReservationCommand::Withdraw`](crate::ReservationCommand::Withdraw).
     pub fn withdraw(&mut self, key: RequestKey, nonce: Nonce) -> ReservationOutcome {
         if let Some(repeated) = self.state.reservations.repeat(key, self.state.now) {
@@ -49,7 +37,7 @@ impl Ledger<'_> {
 
     /// The key of a reservation can be [forgotten early](Self::forget_early). So if a retry has got one, the other copies need a
     /// withdrawal.
-    fn withdraw_other_copies(&mut self, key: RequestKey, nonce: Nonce, outcome: &ReservationOutcome) {
+    pub(super) fn withdraw_other_copies(&mut self, key: RequestKey, nonce: Nonce, outcome: &ReservationOutcome) {
         let attempted = match outcome {
             ReservationOutcome::Attempted(attempted) => attempted,
             ReservationOutcome::Repeated(first) => &first.attempted,
