@@ -31,6 +31,8 @@ pub(crate) struct Answer {
     pub sent: Deadline,
     /// Whether an earlier request without an answer may have had the same effect.
     pub is_repeated: bool,
+    /// Whether the cluster has left a denial of this call unconfirmed, in this round of its wait or an earlier one.
+    pub was_denial_unconfirmed: bool,
 }
 
 /// Why a node gave no answer that counts. The texts name the node.

@@ -171,7 +171,7 @@ impl<'a> Attempts<'a> {
             caller,
             call,
             domain,
-            unanswered: Unanswered::default(),
+            unanswered: Unanswered { may_be_denied: call.was_denial_unconfirmed, ..Unanswered::default() },
             progress: Progress::default(),
             has_timed_out: false,
             is_cluster_full: false,
@@ -417,7 +417,11 @@ impl<'a> Attempts<'a> {
             Ok(answer) if self.unanswered.may_be_denied && answer.has_decision() && !answer.has_limits() => {
                 Continue(Failure::Unknown("a response has no decision, and the request was denied before".to_owned()))
             }
-            Ok(answer) => Break(Ok(Some(Answer { is_repeated: self.unanswered.may_have_happened, ..answer }))),
+            Ok(answer) => Break(Ok(Some(Answer {
+                is_repeated: self.unanswered.may_have_happened,
+                was_denial_unconfirmed: self.unanswered.may_be_denied,
+                ..answer
+            }))),
             Err(Failure::FailedOpen(_)) if self.unanswered.may_be_denied => {
                 Continue(Failure::Unknown("a node has no decision, and the request was denied before".to_owned()))
             }

@@ -179,6 +179,7 @@ impl Connections {
             role,
             sent,
             is_repeated: false,
+            was_denial_unconfirmed: false,
         };
         if expected.is_streamed && answer.status.is_success() {
             return Ok(Answer { stream: Some(body), ..answer });

@@ -30,8 +30,8 @@ pub(crate) async fn check(caller: &Caller, check: &Check) -> Result<Decision, Co
 async fn wait_for_turn(caller: &Caller, check: &Check) -> Result<Decision, CodedError> {
     let mut wait = Wait::begin(check.longest_wait());
     loop {
-        let mut answer = caller.ask(&Call::check(check)?.waits(wait.round()), check.domain_name()).await?;
-        wait.note_repeated(answer.is_repeated);
+        let mut answer = caller.ask(&wait.call(Call::check(check)?), check.domain_name()).await?;
+        wait.note(&answer);
         let decision = read_decision(&mut answer, check, &caller.throttle)?;
         if !wait.continues_after(&decision, &caller.activity).await {
             return Ok(decision);

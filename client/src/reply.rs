@@ -96,6 +96,16 @@ impl From<Part> for Answer {
                 headers.insert(name, value);
             }
         }
-        Self { status, headers, body, stream: None, role, nonce, sent, is_repeated: false }
+        Self {
+            status,
+            headers,
+            body,
+            stream: None,
+            role,
+            nonce,
+            sent,
+            is_repeated: false,
+            was_denial_unconfirmed: false,
+        }
     }
 }

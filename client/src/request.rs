@@ -47,6 +47,7 @@ impl Purpose {
 
 /// A request to the HTTP API, for any node; see [`Client::send`](crate::Client::send).
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Call {
     pub(crate) method: Method,
     pub(crate) path: Cow<'static, str>,
@@ -63,6 +64,8 @@ pub struct Call {
     pub(crate) is_streamed: bool,
     pub(crate) purpose: Purpose,
     pub(crate) nonce: NonceUse,
+    /// Whether an earlier round of its wait got `denial_unconfirmed`. It then never fails open.
+    pub(crate) was_denial_unconfirmed: bool,
 }
 
 impl Call {
@@ -90,6 +93,7 @@ impl Call {
             is_streamed: false,
             purpose: Purpose::Other,
             nonce: NonceUse::Nothing,
+            was_denial_unconfirmed: false,
         }
     }
 

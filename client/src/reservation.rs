@@ -127,14 +127,14 @@ impl<E: ErrorType> ReservationRequest<E> {
         let call = Call::new(Method::POST, "/v1/holds").purpose(Purpose::Reservation);
         let call = call.json(&body)?.repeatable(true).nonce(NonceUse::Latest);
         let wait = rounds.round();
-        let (result, nonce) = caller.ask_and_keep_nonce(&call.clone().waits(wait), check.domain_name()).await;
+        let (result, nonce) = caller.ask_and_keep_nonce(&rounds.call(call.clone()), check.domain_name()).await;
         if matches!(result, Err(CodedError { error: Error::Unavailable { may_have_happened: true, .. }, .. })) {
             let call = if wait.is_zero() { call } else { call.waits(WAIT_MIN) };
             let cancel = cancel(Arc::clone(caller), call.nonce(nonce).settles(), self.ttl, Usage::cancelled(check));
             tokio::spawn(caller.activity.track(cancel));
         }
         let mut answer = result?;
-        rounds.note_repeated(answer.is_repeated);
+        rounds.note(&answer);
         let decision = read_decision(&mut answer, check, &caller.throttle)?;
         let is_reserved = decision.admitted && !decision.is_unavailable;
         Ok((decision, is_reserved.then(|| Hold::read(Arc::clone(caller), &answer)).transpose()?))

@@ -6,6 +6,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::Decision;
 use crate::activity::Activity;
+use crate::answer::Answer;
+use crate::request::Call;
 
 /// What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait.
 pub(crate) const WAIT_MIN: Duration = Duration::from_millis(1);
@@ -24,16 +26,23 @@ pub(crate) struct Wait {
     left: Duration,
     round_start: Instant,
     has_unanswered_attempt: bool,
+    was_denial_unconfirmed: bool,
 }
 
 impl Wait {
     pub fn begin(wait: Duration) -> Self {
-        Self { left: wait, round_start: Instant::now(), has_unanswered_attempt: false }
+        Self { left: wait, round_start: Instant::now(), has_unanswered_attempt: false, was_denial_unconfirmed: false }
     }
 
-    /// Learns whether the current round had an attempt without a response.
-    pub fn note_repeated(&mut self, is_repeated: bool) {
-        self.has_unanswered_attempt |= is_repeated;
+    /// The call for the current round.
+    pub fn call(&self, call: Call) -> Call {
+        Call { was_denial_unconfirmed: self.was_denial_unconfirmed, ..call.waits(self.round()) }
+    }
+
+    /// Learns how the current round got its answer.
+    pub fn note(&mut self, answer: &Answer) {
+        self.has_unanswered_attempt |= answer.is_repeated;
+        self.was_denial_unconfirmed |= answer.was_denial_unconfirmed;
     }
 
     /// How long a node may wait in the current round.

@@ -16,6 +16,8 @@ enum Reply {
     FailOpen,
     Unconfirmed,
     ProxyDenial,
+    Deny,
+    DiskFull,
 }
 
 /// How long a request of the client `slow` takes: more than a quarter of the deadline, and less than half.
@@ -47,6 +49,11 @@ async fn node(mut builder: ClientBuilder, replies: &[Reply]) -> (Client, Arc<Mut
             Reply::FailOpen => r#"{"admitted":true,"limits":[],"unavailable":true}"#.into_response(),
             Reply::Unconfirmed => (StatusCode::SERVICE_UNAVAILABLE, r#"{"code":"denial_unconfirmed"}"#).into_response(),
             Reply::ProxyDenial => StatusCode::TOO_MANY_REQUESTS.into_response(),
+            Reply::Deny => {
+                let body = r#"{"admitted":false,"limits":[],"revision":1,"retryAfterMs":1}"#;
+                (StatusCode::TOO_MANY_REQUESTS, body).into_response()
+            }
+            Reply::DiskFull => (StatusCode::SERVICE_UNAVAILABLE, r#"{"code":"disk_full"}"#).into_response(),
             Reply::Fail => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
         }
     };
@@ -120,6 +127,19 @@ async fn only_a_decision_admits_a_check_after_an_unconfirmed_denial() {
     let replies = [Refuse(500), Unconfirmed, ProxyDenial, Admit(1)];
     let (client, _) = node(Client::builder().on_unavailable(OnUnavailable::Allow), &replies).await;
     assert!(!client.check(once()).await.unwrap().is_unavailable);
+}
+
+#[tokio::test]
+async fn unconfirmed_denial_holds_for_later_rounds_of_a_wait() {
+    use Reply::{Deny, DiskFull, Fail, Refuse, Unconfirmed};
+    for (first, fails_open) in [(Unconfirmed, false), (Fail, true)] {
+        let replies = [Refuse(500), first, Deny, DiskFull];
+        let open_client = async || node(Client::builder().on_unavailable(OnUnavailable::Allow), &replies).await.0;
+        let waiting = || Check::client("a").wait(Duration::from_hours(1));
+        let checked = open_client().await.check(waiting()).await;
+        let reserved = open_client().await.reserve(waiting()).await;
+        assert_eq!([checked.is_ok_and(|it| it.admitted), reserved.is_ok()], [fails_open; 2]);
+    }
 }
 
 #[tokio::test]
