@@ -108,8 +108,7 @@ test-first-run: ## Test `make run` and the README's requests in a copy of Docker
 
 test-dist: ## Package the programs of the tests as a release does, install the packages and get a decision
 	CARGO="$(CARGO)" tests/programs.sh
-	tests/tools.sh helm python tsc
-	PATH="$(TARGET)/tools/bin:$$PATH" tests/dist.sh
+	tests/dist.sh
 
 test-upgrade: ## Replace nodes of the previous release with this one under load; builds that release
 	CARGO="$(CARGO)" tests/upgrade.sh

@@ -5,6 +5,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source tests/checks.sh
+tests/tools.sh helm python tsc
+PATH=$(realpath "${CARGO_TARGET_DIR:-target}")/tools/bin:$PATH
 programs=$(realpath "${PROGRAMS:-${CARGO_TARGET_DIR:-target}/debug}")
 version=$(release/version)
 registry=registry.example:5000/acme
