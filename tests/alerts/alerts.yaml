@@ -287,6 +287,22 @@ tests:
       exp_annotations:
         summary: 25% of the responses have no readable cost, so clients are charged the whole reserve
         runbook_url: docs/guides/runbook.md#costs-cannot-be-read
+- name: one response is not settled in one cluster, and all are in another
+  interval: 1m
+  input_series:
+  - {series: 'quorate_ext_proc_settlements_total{namespace="shop", app_kubernetes_io_instance="edge", pod="edge-0", cost="lost"}', values: '0x9 1x70'}
+  - {series: 'quorate_ext_proc_settlements_total{namespace="shop", app_kubernetes_io_instance="calm", pod="calm-0", cost="lost"}', values: '0x80'}
+  - {series: 'quorate_ext_proc_settlements_total{namespace="shop", app_kubernetes_io_instance="calm", pod="calm-0", cost="read"}', values: '0+99x80'}
+  alert_rule_test:
+  - {eval_time: 9m, alertname: QuorateCostsLost, exp_alerts: []}
+  - eval_time: 60m
+    alertname: QuorateCostsLost
+    exp_alerts:
+    - exp_labels: {namespace: shop, app_kubernetes_io_instance: edge, severity: warning}
+      exp_annotations:
+        summary: some responses of the last hour were not settled, so their clients may not be charged their true cost
+        runbook_url: docs/guides/runbook.md#costs-are-lost
+  - {eval_time: 75m, alertname: QuorateCostsLost, exp_alerts: []}
 - name: a quarter of the calls of one binding is estimated, and a twentieth of those of another
   interval: 1m
   input_series:

@@ -165,6 +165,13 @@ groups:
     annotations:
       summary: '{{ $value | humanizePercentage }} of the responses have no readable cost, so clients are charged the whole reserve'
       runbook_url: docs/guides/runbook.md#costs-cannot-be-read
+  # Each one can make an invoice wrong. They come at once after an outage, so the alert stays long enough to be seen.
+  - alert: QuorateCostsLost
+    expr: sum by (namespace, app_kubernetes_io_instance) (increase(quorate_ext_proc_settlements_total{cost="lost"}[1h])) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: 'some responses of the last hour were not settled, so their clients may not be charged their true cost'
+      runbook_url: docs/guides/runbook.md#costs-are-lost
   # Some clients always cancel.
   - alert: QuorateTokensEstimated
     expr: |

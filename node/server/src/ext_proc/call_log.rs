@@ -1,4 +1,4 @@
-//! Writes the line of `LOG_CALLS` for a settled call. It never has a body, a query or a secret.
+//! Writes the line of `LOG_CALLS` for a call that has ended. It never has a body, a query or a secret.
 
 use quorate_api::http::policy_ref;
 use quorate_limits::binding::{BindingKey, KeySource, Tokens};
@@ -15,7 +15,8 @@ const SECRET_WORDS: [&str; 8] = ["auth", "cookie", "credential", "key", "pass", 
 /// So may any header of this size.
 const SECRET_BYTES_MIN: usize = 16;
 
-pub(super) fn write(reserved: &Reserved, settlement: &Settlement) {
+/// `error` says why the call was not settled.
+pub(super) fn write(reserved: &Reserved, settlement: &Settlement, error: Option<String>) {
     let Some(outcome) = settlement.outcomes.worst else { return };
     let call = settlement.call.as_deref();
     let basis = match (call, outcome) {
@@ -42,7 +43,11 @@ pub(super) fn write(reserved: &Reserved, settlement: &Settlement) {
     if let Some(steps) = call.map(|call| &call.of_steps).filter(|steps| steps.tokens != Tokens::default()) {
         fields["steps"] = json!({"model": steps.model, "tokens": tokens(steps.tokens)});
     }
-    quorate_logging::print_json("calls", "a call was settled", fields);
+    let message = if error.is_some() { "a call was not settled" } else { "a call was settled" };
+    if let Some(error) = error {
+        fields["error"] = error.into();
+    }
+    quorate_logging::print_json("calls", message, fields);
 }
 
 fn tokens(Tokens { input, output, cached, cache_write }: Tokens) -> Value {

@@ -29,17 +29,18 @@ impl Hold {
         let (end, ended) = oneshot::channel();
         let task = tokio::spawn(async move {
             let name = &reserved.binding.name;
-            match reserved.keep(&processor.node, &processor.callers, ended).await {
-                Ok(settlement) => {
+            let (settlement, result) = reserved.keep(&processor.node, &processor.callers, ended).await;
+            match &result {
+                Ok(()) => {
                     processor.metrics.count(name, settlement.outcomes);
                     if let Some(call) = &settlement.call {
                         processor.catch_all.note(&reserved.binding, call);
                     }
-                    if processor.logs_calls {
-                        call_log::write(&reserved, &settlement);
-                    }
                 }
-                Err(why) => processor.metrics.count_lost(name, &why),
+                Err(why) => processor.metrics.count_lost(name, why),
+            }
+            if processor.logs_calls {
+                call_log::write(&reserved, &settlement, result.err());
             }
             drop(place);
         });

@@ -50,6 +50,7 @@ mod model;
 mod received;
 mod replies;
 mod reserved;
+mod retries;
 mod streams;
 
 #[cfg(feature = "testing")]

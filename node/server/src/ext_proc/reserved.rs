@@ -1,19 +1,20 @@
 //! Renews the reservation of a request while its response runs, replaces it if it expires, and charges the response's costs.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_limits::binding::Binding;
 use quorate_limits::{
     Costs, Nonce, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, SentNonce,
 };
 use quorate_node_platform::Tokio;
-use quorate_node_replica::admission::{AttemptOptions, Reservation, Unavailable};
+use quorate_node_replica::admission::{AttemptOptions, Reservation};
 use quorate_node_replica::node::Node;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::meter::Settlement;
+use super::retries::Retries;
 use crate::caller::Caller;
 use crate::http::DECISION_DEADLINE;
 
@@ -21,9 +22,8 @@ use crate::http::DECISION_DEADLINE;
 pub(super) const TTL_MAX: Duration = Duration::from_secs(30);
 /// A reservation is renewed so often in its time, so that it outlasts an election.
 const RENEWALS: u32 = 3;
-/// How long a settlement is repeated. The cluster forgets a reservation a minute after its end.
-const SETTLING_TIME_MAX: Duration = TTL_MAX.saturating_add(Duration::from_mins(1));
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const FORGOTTEN: &str = "the cluster was unavailable until it had forgotten the reservation";
 
 pub(super) struct Reserved {
     pub id: ReservationId,
@@ -39,33 +39,50 @@ pub(super) fn reservation(ttl: Duration) -> Reservation {
     Reservation { ttl, slots: 1, wait: Duration::ZERO, owner: None }
 }
 
+/// What follows a reservation that has expired.
+enum Replacement {
+    Reserved(ReservationId),
+    /// Others have taken the quota meanwhile.
+    Denied,
+    /// The cluster may have made a reservation, and has forgotten it. Then `onExpiry` may have kept its reserves charged.
+    Unknown,
+}
+
 impl Reserved {
-    /// Returns the settlement that `ended` gives, once it is charged.
-    ///
-    /// # Errors
-    /// Why it was not charged.
+    /// Charges the settlement that `ended` gives, and returns it. The error says why the charge may differ from its costs.
     pub async fn keep(
         &self,
         node: &Node<Tokio>,
         callers: &Caller,
         mut ended: oneshot::Receiver<Settlement>,
-    ) -> Result<Settlement, String> {
+    ) -> (Settlement, Result<(), String>) {
         let mut id = self.id;
-        loop {
+        let replacement = loop {
             tokio::select! {
                 biased;
                 settlement = &mut ended => {
                     let settlement = settlement.unwrap_or_default();
-                    return Box::pin(self.settle(node, id, settlement.costs.clone())).await.map(|()| settlement);
+                    let result = Box::pin(self.settle(node, id, settlement.costs.clone())).await;
+                    return (settlement, result);
                 }
                 () = self.renew_until_expired(node, id) => {}
             }
             // The response can outlast the minute in which an expired reservation can be settled.
-            let Some(next) = Box::pin(self.replace(node, id)).await? else { break };
-            id = next;
-        }
+            match Box::pin(self.replace(node, id)).await {
+                Ok(Replacement::Reserved(next)) => id = next,
+                other => break other,
+            }
+        };
         let settlement = ended.await.unwrap_or_default();
-        Box::pin(self.report(node, callers, id, self.without_constants(&settlement.costs))).await.map(|()| settlement)
+        let report = || Box::pin(self.report(node, callers, id, self.without_constants(&settlement.costs)));
+        let result = match replacement {
+            Ok(Replacement::Unknown) => {
+                report().await.and(Err(format!("{FORGOTTEN}; the cost was charged as a report")))
+            }
+            Ok(_) => report().await,
+            Err(why) => Err(why),
+        };
+        (settlement, result)
     }
 
     /// A reservation expires if the cluster is unavailable for most of its time.
@@ -97,8 +114,8 @@ impl Reserved {
         settle(node, id, if id == self.id { costs } else { self.without_constants(&costs) }).await
     }
 
-    /// Settles an expired reservation without the response's costs, and reserves again. `None` if others have taken the quota meanwhile.
-    async fn replace(&self, node: &Node<Tokio>, expired: ReservationId) -> Result<Option<ReservationId>, String> {
+    /// Settles an expired reservation without the response's costs, and reserves again.
+    async fn replace(&self, node: &Node<Tokio>, expired: ReservationId) -> Result<Replacement, String> {
         let reserves = self.request.descriptors.iter().flat_map(|descriptor| descriptor.costs.iter());
         let kept = reserves.map(|(unit, amount)| (unit, if self.is_constant(unit) { amount } else { 0 })).collect();
         self.settle(node, expired, kept).await?;
@@ -111,8 +128,17 @@ impl Reserved {
         let nonce = node.limiter().nonce().map(SentNonce::retry);
         let options =
             AttemptOptions { key, nonce, reservation: Some(reservation(self.ttl)), ..AttemptOptions::default() };
-        let attempted = until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
-        Ok(attempted.ok().and_then(|attempted| Some(attempted.reservation?.0)))
+        let mut retries = if nonce.is_some() { Retries::begin() } else { Retries::while_key_is_kept() };
+        let attempted =
+            retries.until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
+        if matches!(attempted, Err(ReservationOutcome::StaleNonce(_))) && retries.may_have_taken_effect {
+            return Ok(Replacement::Unknown);
+        }
+        let Some((id, _)) = attempted.ok().and_then(|attempted| attempted.reservation) else {
+            tracing::debug!("a response has lost its reservation, so its cost will be reported");
+            return Ok(Replacement::Denied);
+        };
+        Ok(Replacement::Reserved(id))
     }
 
     /// Charges the costs of a response that has no reservation any more.
@@ -132,17 +158,11 @@ impl Reserved {
         }
         let key = Some(self.key(node, "report", expired));
         let request = &request;
-        let send = |nonce| until_answered(move || node.limiter().report(request, key, Some(nonce), DECISION_DEADLINE));
-        // With a nonce, a long outage loses the costs, which is logged. Without one it could bill them twice, unnoticed.
-        // This node's own nonce is old if it is cut off, so it asks the leader. A cluster without nonces charges this at once.
-        let mut reported = send(Nonce::MISSING).await?;
-        if let Err(ReservationOutcome::StaleNonce(current)) = reported {
-            reported = send(current).await?;
-        }
-        let report = reported.map_err(|refusal| match refusal {
-            ReservationOutcome::StaleNonce(_) => "the cluster was unavailable until it could have forgotten the report",
-            _ => "reservations have used up their memory in this cluster",
-        })?;
+        let send = |nonce| node.limiter().report(request, key, nonce, DECISION_DEADLINE);
+        let remembers_since = |since, current| remembers_reports(node, &request.domain, since, current);
+        let retries =
+            if node.feature_level().remembers_reports() { Retries::begin() } else { Retries::while_key_is_kept() };
+        let report = retries.until_reported(node.limiter().nonce(), send, remembers_since).await?;
         if !report.is_repeated {
             callers.check_report(request, &report.verdict);
         }
@@ -160,19 +180,18 @@ impl Reserved {
 /// The hit stays charged, even if the reservation's expiry has refunded it.
 async fn settle(node: &Node<Tokio>, reservation: ReservationId, costs: Costs) -> Result<(), String> {
     let command = ReservationCommand::SettleCosts { reservation, hits: None, costs };
-    match until_answered(|| node.limiter().change_reservation(command.clone(), DECISION_DEADLINE)).await? {
+    let send = || node.limiter().change_reservation(command.clone(), DECISION_DEADLINE);
+    match Retries::begin().until_answered(send).await? {
         ReservationOutcome::Settled(_) | ReservationOutcome::SettledCosts(_) => Ok(()),
-        _ => Err("the cluster was unavailable until it had forgotten the reservation".to_owned()),
+        _ => Err(FORGOTTEN.to_owned()),
     }
 }
 
-async fn until_answered<T, F: Future<Output = Result<T, Unavailable>>>(send: impl Fn() -> F) -> Result<T, String> {
-    let began = Instant::now();
-    loop {
-        match send().await {
-            Ok(answer) => return Ok(answer),
-            Err(unavailable) if began.elapsed() >= SETTLING_TIME_MAX => return Err(unavailable.reason.to_string()),
-            Err(_) => sleep(RETRY_PAUSE).await,
-        }
-    }
+/// Whether the accounts of a domain remember the key of each report since a nonce. `None` until this node has reached `current`.
+fn remembers_reports(node: &Node<Tokio>, domain: &str, since: Nonce, current: Nonce) -> Option<bool> {
+    node.limiter().nonce().filter(|own| *own > current)?;
+    let memory = node.figures().report_ids.into_iter().find(|memory| memory.domain == domain);
+    // The horizon grows with the time, so the age is taken after it. Both count whole seconds of cluster time.
+    let age_seconds = (node.limiter().nonce()?.0 / 1000).saturating_sub(since.0 / 1000);
+    Some(memory.is_none_or(|memory| memory.horizon_seconds > age_seconds))
 }

@@ -9,6 +9,7 @@ mod failures;
 mod filter_settings;
 mod keys;
 mod models;
+mod outages;
 mod providers;
 mod requests;
 mod restarts;

@@ -100,6 +100,13 @@ impl Scene {
         Self { envoy: envoy(&cluster, 0, &backend, changes).await, model, backend, cluster }
     }
 
+    /// The same with an Envoy that knows only the first node.
+    pub async fn before_first_node(cluster: Cluster) -> Self {
+        let model = Model::new();
+        let backend = Backend::serving(&cluster, model.routes()).await;
+        Self { envoy: envoy_for(&cluster, &cluster.nodes()[..1], 0, &backend, &[]).await, model, backend, cluster }
+    }
+
     /// One node behind the recipe for token budgets. The binding counts the tokens of models by the digest of an API key.
     pub async fn for_models(tokens: u64, fields: &Value, changes: &[(&str, &str)]) -> Self {
         Self::for_models_with(account_policy(&monthly(100_000, tokens).into(), &[]), fields, changes).await
@@ -244,11 +251,21 @@ pub async fn with_files(nodes: ClusterBuilder, documents: &[Value]) -> Cluster {
 }
 
 pub async fn envoy(cluster: &Cluster, number: u8, backend: &Backend, changes: &[(&str, &str)]) -> Gateway {
+    envoy_for(cluster, cluster.nodes(), number, backend, changes).await
+}
+
+async fn envoy_for(
+    cluster: &Cluster,
+    nodes: &[Node],
+    number: u8,
+    backend: &Backend,
+    changes: &[(&str, &str)],
+) -> Gateway {
     let keys = cluster.dir().join("jwks.json");
     let key = json!({"kty": "oct", "alg": "HS256", "k": BASE64_URL_SAFE_NO_PAD.encode(SECRET)});
     std::fs::write(&keys, json!({"keys": [key]}).to_string()).unwrap();
     let own = [("/etc/envoy/jwks.json", keys.to_str().unwrap()), PATIENT];
-    let nodes: Vec<_> = cluster.nodes().iter().map(Node::grpc).collect();
+    let nodes: Vec<_> = nodes.iter().map(Node::grpc).collect();
     Gateway::envoy(cluster, number, "envoy-ext-proc.yaml", backend, &nodes, &[&own, changes].concat()).await
 }
 

@@ -16,7 +16,7 @@ use super::scene::{NAMED_BINDING, RESERVE, Scene, json_costs, monthly, request, 
 const UPGRADES: (&str, &str) =
     ("stat_prefix: public", "stat_prefix: public\n          upgrade_configs: [{upgrade_type: websocket}]");
 
-fn with_slot(hold_timeout: Duration) -> Vec<Value> {
+pub fn with_slot(hold_timeout: Duration) -> Vec<Value> {
     let hold_timeout = format!("{}s", hold_timeout.as_secs());
     let slot = json!({"name": "running", "algorithm": "Concurrency", "limit": 1, "holdTimeout": hold_timeout});
     [monthly(1000, 100_000), vec![slot]].concat()
