@@ -33,6 +33,7 @@
 //   accounts events lock reservation reset  # the calls about each of these
 //   deciding  # checks and reports; what applies without a decision, and who learns of it
 //   calls decision_body download  # repeats requests until a node answers; reads a decision; a streamed response
+//   wait  # the rounds of a long wait
 //   probes  # background requests that find the end of a silence or an outage
 //   transport  # one attempt at one node
 //   combined request  # sends collected checks; a request and how it may be sent
@@ -44,9 +45,8 @@
 //   credential_files nodes report settlement
 //     # files that are read again; which node is next; what was spent; what a reservation used
 //   check hook notice origin tls  # what to ask; what the hook gets; what happens to a lock; endpoints; trusted CAs
-//   address error mistakes wait
-//     # keys by address; errors and their codes; warnings about amounts that were not charged; the rounds of a long
-//     # wait
+//   address error mistakes
+//     # keys by address; errors and their codes; warnings about amounts that were not charged
 //   activity outage throttle  # closing and work in flight; wakes calls in an outage; how often a warning is logged
 //   clock completeness credentials decision encoding key outage_state period
 //     # deadlines; whether a list is whole; tokens; decisions; durations and URLs; hashed keys; when an outage is

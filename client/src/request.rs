@@ -11,9 +11,10 @@ use crate::check::CHECK_PATH;
 use crate::encoding::duration;
 use crate::nonce::NonceUse;
 use crate::pool::Queue;
-use crate::wait::WAIT_MIN;
 use crate::{Check, Error};
 
+/// What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait.
+pub(crate) const WAIT_MIN: Duration = Duration::from_millis(1);
 /// Longer deadlines could overflow the clock.
 const DEADLINE_MAX: Duration = Duration::from_hours(24);
 /// More than any valid check has. A node may hang up on a body that is too long, which would pass for an outage.

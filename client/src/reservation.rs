@@ -21,10 +21,10 @@ use crate::decision_body::read_decision;
 use crate::encoding::{duration, seconds};
 use crate::error::{FailsWith, joined};
 use crate::nonce::NonceUse;
-use crate::request::{Call, Purpose};
+use crate::request::{Call, Purpose, WAIT_MIN};
 use crate::settlement::Usage;
 use crate::throttle::Warning;
-use crate::wait::{WAIT_MIN, Wait};
+use crate::wait::Wait;
 use crate::{Check, CodedError, Decision, Error, ErrorType, Operation, Settlement, SettlementByUnit, mistakes};
 
 const TTL: Duration = Duration::from_mins(1);

@@ -7,10 +7,8 @@ use tokio::time::{Instant, sleep};
 use crate::Decision;
 use crate::activity::Activity;
 use crate::answer::Answer;
-use crate::request::Call;
+use crate::request::{Call, WAIT_MIN};
 
-/// What is sent when a wait has run out. A request without a wait could start a block, and would pass those that wait.
-pub(crate) const WAIT_MIN: Duration = Duration::from_millis(1);
 /// Leaves time to ask a second node while the nonce is valid. It must exceed [`QUEUE_EARLY`].
 pub(crate) const ROUND_MAX: Duration = Duration::from_secs(40);
 /// Keeps a denial that comes immediately from causing a busy loop.
