@@ -31,6 +31,8 @@ pub struct Limiter<P: Platform> {
     pub(super) commits: Arc<Outbox<P>>,
     /// The requests of gateways that may need a refund, and their refunds.
     pub(super) refundable: Arc<Outbox<P>>,
+    /// The charges for responses that gateways have served. Their deadlines outlast an outage.
+    pub(super) served: Arc<Outbox<P>>,
     pub(super) reads: Arc<Outbox<P>>,
     pub(super) keys: KeyQueue<P>,
     pub(super) waiters: Arc<Waiters>,
@@ -49,6 +51,7 @@ impl<P: Platform> Limiter<P> {
     pub fn new(consensus: Consensus<P>, courier: Arc<Courier<P>>) -> Self {
         let commits = Arc::new(Outbox::new(Purpose::Commit, Arc::clone(&courier)));
         let refundable = Arc::new(Outbox::new(Purpose::CommitAndFollow, Arc::clone(&courier)));
+        let served = Arc::new(Outbox::new(Purpose::Commit, Arc::clone(&courier)));
         let reads = Arc::new(Outbox::new(Purpose::Read, Arc::clone(&courier)));
         let keys = KeyQueue::new(Arc::clone(&courier));
         let waiters = Arc::new(Waiters::default());
@@ -62,6 +65,7 @@ impl<P: Platform> Limiter<P> {
             courier,
             commits,
             refundable,
+            served,
             reads,
             keys,
             waiters,
@@ -142,7 +146,8 @@ impl<P: Platform> Limiter<P> {
     }
 
     pub fn waiting(&self) -> usize {
-        self.commits.waiting() + self.refundable.waiting() + self.reads.waiting() + self.keys.waiting()
+        let outboxes = [&self.commits, &self.refundable, &self.served, &self.reads];
+        outboxes.into_iter().map(|outbox| outbox.waiting()).sum::<usize>() + self.keys.waiting()
     }
 
     /// Waits until other nodes no longer decide by themselves as they did before a change. Afterwards no client sees the

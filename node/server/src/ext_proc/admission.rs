@@ -17,7 +17,7 @@ use super::denial::{DENY_STATUS, Reason, denied};
 use super::filter_settings::FilterSettings;
 use super::head::{self, RawHead};
 use super::meter::Meter;
-use super::reserved::{Reserved, TTL_MAX, reservation};
+use super::reserved::{OpenReservation, Reserved, TTL_MAX, reservation};
 use super::streams::StreamPlace;
 use super::{Call, ExternalProcessor};
 use crate::access::Denied;
@@ -163,9 +163,11 @@ impl ExternalProcessor {
             Ok(Ok(AttemptVerdict { verdict, reservation, .. })) => {
                 self.callers.check_request(request, &verdict);
                 let has_slots = slots.is_some();
-                let reserved =
-                    |(id, ttl)| Reserved { id, ttl, has_slots, binding: Arc::clone(binding), request: request.clone() };
-                (Ok(verdict), reservation.map(reserved))
+                let reserved = reservation.map(|(id, ttl)| {
+                    let first = OpenReservation::new(&self.node, id, &verdict);
+                    Reserved { first, ttl, has_slots, binding: Arc::clone(binding), request: request.clone() }
+                });
+                (Ok(verdict), reserved)
             }
             // A reservation without an id and an owner can only be refused for lack of memory.
             Ok(Err(_)) => {

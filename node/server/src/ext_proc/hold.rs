@@ -37,10 +37,10 @@ impl Hold {
                         processor.catch_all.note(&reserved.binding, call);
                     }
                 }
-                Err(why) => processor.metrics.count_lost(name, why),
+                Err(why) => processor.metrics.count_lost(name, &why.to_string()),
             }
             if processor.logs_calls {
-                call_log::write(&reserved, &settlement, result.err());
+                call_log::write(&reserved, &settlement, result.err().map(|why| why.to_string()));
             }
             drop(place);
         });

@@ -4,17 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_limits::binding::Binding;
+use quorate_limits::feature_level::EVERYDAY;
 use quorate_limits::{
-    Costs, Nonce, Request, RequestKey, ReservationCommand, ReservationId, ReservationOutcome, SentNonce,
+    Costs, OnExpiry, Policy, Request, ReservationCommand, ReservationId, ReservationOutcome, SpentAt,
 };
 use quorate_node_platform::Tokio;
-use quorate_node_replica::admission::{AttemptOptions, Reservation};
+use quorate_node_replica::admission::{Reservation, UnavailableReason, Verdict};
 use quorate_node_replica::node::Node;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::meter::Settlement;
-use super::retries::Retries;
+use super::retries::until_answered;
 use crate::caller::Caller;
 use crate::http::DECISION_DEADLINE;
 
@@ -23,10 +24,9 @@ pub(super) const TTL_MAX: Duration = Duration::from_secs(30);
 /// A reservation is renewed so often in its time, so that it outlasts an election.
 const RENEWALS: u32 = 3;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-const FORGOTTEN: &str = "the cluster was unavailable until it had forgotten the reservation";
 
 pub(super) struct Reserved {
-    pub id: ReservationId,
+    pub first: OpenReservation,
     pub ttl: Duration,
     pub has_slots: bool,
     pub binding: Arc<Binding>,
@@ -34,52 +34,79 @@ pub(super) struct Reserved {
     pub request: Request,
 }
 
+/// One reservation of a response, with what a report needs to take its place.
+#[derive(Clone, Copy)]
+pub(super) struct OpenReservation {
+    id: ReservationId,
+    /// Whether nobody pays for it if it expires, so that its response can still be charged in full.
+    is_refunded: bool,
+    /// It gives the report the reservation's period and plan.
+    time: Option<SpentAt>,
+}
+
+/// Why the charge for a response may differ from its costs.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NotSettled {
+    #[error(transparent)]
+    Unavailable(#[from] UnavailableReason),
+    #[error("the cluster was unavailable until it had forgotten the reservation")]
+    Forgotten,
+    #[error("somebody else has settled or released the reservation")]
+    Ended,
+}
+
 /// Reserves a request's costs, and one slot of each concurrency limit.
 pub(super) fn reservation(ttl: Duration) -> Reservation {
     Reservation { ttl, slots: 1, wait: Duration::ZERO, owner: None }
 }
 
-/// What follows a reservation that has expired.
-enum Replacement {
-    Reserved(ReservationId),
-    /// Others have taken the quota meanwhile.
-    Denied,
-    /// The cluster may have made a reservation, and has forgotten it. Then `onExpiry` may have kept its reserves charged.
-    Unknown,
+impl OpenReservation {
+    pub fn new(node: &Node<Tokio>, id: ReservationId, verdict: &Verdict) -> Self {
+        if verdict.rules().level().0 < EVERYDAY {
+            return Self { id, is_refunded: false, time: None };
+        }
+        Self { id, is_refunded: is_refunded_at_expiry(verdict), time: node.date().map(SpentAt::of) }
+    }
+}
+
+/// A report charges all policies alike. So if their `onExpiry` differs, those with accounts decide: a plain limit may count a
+/// response twice, but no invoice does.
+fn is_refunded_at_expiry(verdict: &Verdict) -> bool {
+    let is_charged = |policy: &&Policy| verdict.limits().any(|limit| *limit.policy == policy.name && !limit.is_slots());
+    let charged = || verdict.policies().map(|(policy, ..)| policy).filter(is_charged);
+    let is_billed = charged().any(|policy| policy.options.accounts.is_some());
+    let mut deciding = charged().filter(|policy| policy.options.accounts.is_some() || !is_billed);
+    deciding.all(|policy| policy.options.on_expiry == OnExpiry::Refund)
 }
 
 impl Reserved {
-    /// Charges the settlement that `ended` gives, and returns it. The error says why the charge may differ from its costs.
+    /// Charges the settlement that `ended` gives, and returns it.
     pub async fn keep(
         &self,
         node: &Node<Tokio>,
         callers: &Caller,
         mut ended: oneshot::Receiver<Settlement>,
-    ) -> (Settlement, Result<(), String>) {
-        let mut id = self.id;
-        let replacement = loop {
+    ) -> (Settlement, Result<(), NotSettled>) {
+        let mut open = self.first;
+        let replaced = loop {
             tokio::select! {
                 biased;
                 settlement = &mut ended => {
                     let settlement = settlement.unwrap_or_default();
-                    let result = Box::pin(self.settle(node, id, settlement.costs.clone())).await;
+                    let result = Box::pin(self.settle(node, callers, open, &settlement.costs)).await;
                     return (settlement, result);
                 }
-                () = self.renew_until_expired(node, id) => {}
+                () = self.renew_until_expired(node, open.id) => {}
             }
             // The response can outlast the minute in which an expired reservation can be settled.
-            match Box::pin(self.replace(node, id)).await {
-                Ok(Replacement::Reserved(next)) => id = next,
+            match Box::pin(self.replace(node, callers, open)).await {
+                Ok(Some(next)) => open = next,
                 other => break other,
             }
         };
         let settlement = ended.await.unwrap_or_default();
-        let report = || Box::pin(self.report(node, callers, id, self.without_constants(&settlement.costs)));
-        let result = match replacement {
-            Ok(Replacement::Unknown) => {
-                report().await.and(Err(format!("{FORGOTTEN}; the cost was charged as a report")))
-            }
-            Ok(_) => report().await,
+        let result = match replaced {
+            Ok(_) => Box::pin(self.report(node, callers, open, 0, self.without_constants(&settlement.costs))).await,
             Err(why) => Err(why),
         };
         (settlement, result)
@@ -109,89 +136,79 @@ impl Reserved {
         costs.iter().filter(|(unit, _)| !self.is_constant(unit)).collect()
     }
 
-    /// Settles a reservation with the costs that belong to it.
-    async fn settle(&self, node: &Node<Tokio>, id: ReservationId, costs: Costs) -> Result<(), String> {
-        settle(node, id, if id == self.id { costs } else { self.without_constants(&costs) }).await
+    /// Settles a reservation with the hits and costs that belong to it, or reports them if the cluster has forgotten it.
+    async fn settle(
+        &self,
+        node: &Node<Tokio>,
+        callers: &Caller,
+        open: OpenReservation,
+        costs: &Costs,
+    ) -> Result<(), NotSettled> {
+        let (hits, costs) = if open.id == self.first.id {
+            (self.request.hits, costs.clone())
+        } else {
+            (0, self.without_constants(costs))
+        };
+        let send = |deadline| node.limiter().settle_response(open.id, costs.clone(), deadline);
+        let outcome = match until_answered(send).await {
+            Ok(ReservationOutcome::Unknown) if open.is_refunded => {
+                return self.report(node, callers, open, hits, costs).await;
+            }
+            // A second settlement is harmless. But it cannot tell whether the first was applied, so no report may follow.
+            Err(UnavailableReason::OutcomeLost) => until_answered(send).await?,
+            answer => answer?,
+        };
+        match outcome {
+            ReservationOutcome::Settled(_) | ReservationOutcome::SettledCosts(_) => Ok(()),
+            ReservationOutcome::Unknown => Err(NotSettled::Forgotten),
+            _ => Err(NotSettled::Ended),
+        }
     }
 
-    /// Settles an expired reservation without the response's costs, and reserves again.
-    async fn replace(&self, node: &Node<Tokio>, expired: ReservationId) -> Result<Replacement, String> {
+    /// Settles an expired reservation without the response's costs, and reserves again. `None` if others have taken the quota.
+    async fn replace(
+        &self,
+        node: &Node<Tokio>,
+        callers: &Caller,
+        expired: OpenReservation,
+    ) -> Result<Option<OpenReservation>, NotSettled> {
         let reserves = self.request.descriptors.iter().flat_map(|descriptor| descriptor.costs.iter());
         let kept = reserves.map(|(unit, amount)| (unit, if self.is_constant(unit) { amount } else { 0 })).collect();
-        self.settle(node, expired, kept).await?;
+        self.settle(node, callers, expired, &kept).await?;
         let mut request = Request { hits: 0, ..self.request.clone() };
         for descriptor in &mut request.descriptors {
             descriptor.costs = self.without_constants(&descriptor.costs);
         }
-        let key = Some(self.key(node, "reserve", expired));
-        // The settlement has just been answered, so this node's nonce is recent. Any attempt may be a retry.
-        let nonce = node.limiter().nonce().map(SentNonce::retry);
-        let options =
-            AttemptOptions { key, nonce, reservation: Some(reservation(self.ttl)), ..AttemptOptions::default() };
-        let mut retries = if nonce.is_some() { Retries::begin() } else { Retries::while_key_is_kept() };
-        let attempted =
-            retries.until_answered(|| node.limiter().attempt(&request, options.clone(), DECISION_DEADLINE)).await?;
-        if matches!(attempted, Err(ReservationOutcome::StaleNonce(_))) && retries.may_have_taken_effect {
-            return Ok(Replacement::Unknown);
-        }
-        let Some((id, _)) = attempted.ok().and_then(|attempted| attempted.reservation) else {
+        let send = |deadline| node.limiter().reserve_for_response(&request, reservation(self.ttl), deadline);
+        let attempted = until_answered(send).await?.ok();
+        let next = attempted.and_then(|it| Some(OpenReservation::new(node, it.reservation?.0, &it.verdict)));
+        if next.is_none() {
             tracing::debug!("a response has lost its reservation, so its cost will be reported");
-            return Ok(Replacement::Denied);
-        };
-        Ok(Replacement::Reserved(id))
+        }
+        Ok(next)
     }
 
-    /// Charges the costs of a response that has no reservation any more.
+    /// Charges a response in place of a reservation that has expired.
     async fn report(
         &self,
         node: &Node<Tokio>,
         callers: &Caller,
-        expired: ReservationId,
+        expired: OpenReservation,
+        hits: i64,
         costs: Costs,
-    ) -> Result<(), String> {
-        if costs.is_empty() {
+    ) -> Result<(), NotSettled> {
+        if hits == 0 && costs.is_empty() {
             return Ok(());
         }
-        let mut request = Request { hits: 0, ..self.request.clone() };
+        let mut request = Request { hits, ..self.request.clone() };
         for descriptor in &mut request.descriptors {
-            (descriptor.costs, descriptor.is_report) = (costs.clone(), true);
+            (descriptor.costs, descriptor.is_report, descriptor.time) = (costs.clone(), true, expired.time);
         }
-        let key = Some(self.key(node, "report", expired));
-        let request = &request;
-        let send = |nonce| node.limiter().report(request, key, nonce, DECISION_DEADLINE);
-        let remembers_since = |since, current| remembers_reports(node, &request.domain, since, current);
-        let retries =
-            if node.feature_level().remembers_reports() { Retries::begin() } else { Retries::while_key_is_kept() };
-        let report = retries.until_reported(node.limiter().nonce(), send, remembers_since).await?;
-        if !report.is_repeated {
-            callers.check_report(request, &report.verdict);
+        let verdict = until_answered(|deadline| node.limiter().report_response(&request, deadline)).await?;
+        // A hit alone may have no limit, and that is no mistake.
+        if costs.iter().any(|(_, amount)| amount > 0) {
+            callers.check_report(&request, &verdict);
         }
         Ok(())
     }
-
-    /// An idempotency key, so that a step after this reservation counts once however often it is sent.
-    fn key(&self, node: &Node<Tokio>, step: &str, after: ReservationId) -> RequestKey {
-        // No token has this name.
-        let sender = format!("\0ext_proc {step}");
-        node.rules().request_key(&sender, &self.request.domain, &after.0.to_string(), &[])
-    }
-}
-
-/// The hit stays charged, even if the reservation's expiry has refunded it.
-async fn settle(node: &Node<Tokio>, reservation: ReservationId, costs: Costs) -> Result<(), String> {
-    let command = ReservationCommand::SettleCosts { reservation, hits: None, costs };
-    let send = || node.limiter().change_reservation(command.clone(), DECISION_DEADLINE);
-    match Retries::begin().until_answered(send).await? {
-        ReservationOutcome::Settled(_) | ReservationOutcome::SettledCosts(_) => Ok(()),
-        _ => Err(FORGOTTEN.to_owned()),
-    }
-}
-
-/// Whether the accounts of a domain remember the key of each report since a nonce. `None` until this node has reached `current`.
-fn remembers_reports(node: &Node<Tokio>, domain: &str, since: Nonce, current: Nonce) -> Option<bool> {
-    node.limiter().nonce().filter(|own| *own > current)?;
-    let memory = node.figures().report_ids.into_iter().find(|memory| memory.domain == domain);
-    // The horizon grows with the time, so the age is taken after it. Both count whole seconds of cluster time.
-    let age_seconds = (node.limiter().nonce()?.0 / 1000).saturating_sub(since.0 / 1000);
-    Some(memory.is_none_or(|memory| memory.horizon_seconds > age_seconds))
 }

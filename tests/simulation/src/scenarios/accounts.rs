@@ -2,11 +2,16 @@
 
 use std::time::Duration;
 
+use futures::future::{join, join3};
 use quorate_limits::feature_level::ACCOUNTS;
 use quorate_limits::{
     Override, OverrideChange, Owner, Policy, PolicyChange, QuotaOverride, ReservationCommand, ReservationId,
+    ReservationOutcome,
 };
-use quorate_node_replica::admission::{AdjustRequest, AttemptOptions, Limiter, Unavailable, UnavailableReason};
+use quorate_node_platform::Platform as _;
+use quorate_node_replica::admission::{
+    AdjustRequest, AttemptOptions, Limiter, Reservation, Unavailable, UnavailableReason,
+};
 use quorate_node_replica::bugs::Bug;
 
 use super::cluster::{COMMIT_TIME, Cluster, FOLLOWER, HOSTS, LEADER, TIMEOUT, config, script, sleep_ms, until};
@@ -16,7 +21,7 @@ use crate::account_clients::{
 };
 use crate::account_readers::read_from_every_node;
 use crate::clients::ensure_policies;
-use crate::oracles::accounts::{Amounts, CREDIT, Operation};
+use crate::oracles::accounts::{Amounts, CREDIT, Operation, PeriodEnds};
 use crate::override_clients::{Customer, EXACT, ensure_overridden_policies};
 use crate::run::{Report, Run, run_scenario};
 use crate::wall_clock::MIDNIGHT;
@@ -75,6 +80,56 @@ pub fn gateway_is_denied_at_its_deadline(seed: u64, bug: Option<Bug>) -> Report 
         }
         sleep_ms(2000).await;
         assert!(running.node.limiter().refunded_denials() > 0, "no request was charged after its deadline");
+        read_from_every_node(run).await;
+    })
+}
+
+/// A follower charges three responses, and is then cut off until the cluster has forgotten their reservations. The leader has
+/// applied one settlement and one report, whose answers are lost. The other settlement reaches it too late.
+pub fn responses_are_charged_across_an_outage(seed: u64, bug: Option<Bug>) -> Report {
+    const USED: Amounts = [1, 70, 4];
+    const DEADLINE: Duration = Duration::from_hours(1);
+    script(seed, bug, config, async |cluster| {
+        let run = &cluster.run;
+        let running = cluster.node(FOLLOWER);
+        let limiter = running.node.limiter();
+        ensure_policies(run, &running, vec![account_clients::policy()]).await;
+        let reserve = async |customer| {
+            let ticket = run.witness().accounts.send(customer, Operation::Reserve, AMOUNTS);
+            let wanted = Reservation { ttl: Duration::from_secs(3), slots: 1, wait: Duration::ZERO, owner: None };
+            let request = request(customer, Operation::Reserve, AMOUNTS);
+            let attempted = limiter.reserve_for_response(&request, wanted, DEADLINE).await.unwrap().unwrap();
+            run.verify(|witness, _| witness.accounts.charged(ticket, PeriodEnds::default()));
+            (ticket, attempted.reservation.expect("it is admitted").0)
+        };
+        let (settled_ticket, in_time) = reserve("a").await;
+        let (_, too_late) = reserve("b").await;
+        run.witness().accounts.send_settlement(settled_ticket, USED);
+        let report_ticket = run.witness().accounts.send("c", Operation::Report, USED);
+        let report = request("c", Operation::Report, USED);
+
+        cluster.world().network().cut(LEADER, FOLLOWER);
+        let outage = async {
+            Sim::sleep(COMMIT_TIME).await;
+            cluster.world().cut_off(FOLLOWER);
+            let end = async {
+                sleep_ms(70_000).await;
+                cluster.world().network().heal();
+            };
+            join(limiter.settle_response(too_late, costs(USED), DEADLINE), end).await.0
+        };
+        let (settled, reported, forgotten) = join3(
+            limiter.settle_response(in_time, costs(USED), DEADLINE),
+            limiter.report_response(&report, DEADLINE),
+            outage,
+        )
+        .await;
+
+        assert!(matches!(settled, Ok(ReservationOutcome::SettledCosts(_))), "the first outcome is lost: {settled:?}");
+        assert_eq!(forgotten, Ok(ReservationOutcome::Unknown));
+        assert!(reported.is_ok_and(|verdict| verdict.admitted), "the report has no answer");
+        run.witness().accounts.settled(settled_ticket);
+        run.verify(|witness, _| witness.accounts.charged(report_ticket, PeriodEnds::default()));
         read_from_every_node(run).await;
     })
 }

@@ -348,6 +348,11 @@ fn gateway_that_is_denied_at_its_deadline_is_not_billed() {
 }
 
 #[test]
+fn responses_are_charged_once_across_an_outage_of_more_than_a_minute() {
+    assert_passes(scenarios::accounts::responses_are_charged_across_an_outage);
+}
+
+#[test]
 fn follower_that_repeats_denials_lets_the_cut_off_be_announced_once() {
     assert_passes(scenarios::accounts::follower_repeats_a_denial);
 }

@@ -1,23 +1,41 @@
-//! What is charged for responses that end while their node cannot reach a leader for more than a minute.
+//! What is charged for responses whose node cannot reach a leader for more than a minute.
 
 use std::time::Duration;
 
 use quorate_harness::accounts::{ADJUST, account_policy, periods};
+use quorate_harness::client::{limit, policy};
 use quorate_harness::cluster::{ClusterBuilder, Node, Signal, TIMEOUT, eventually, pause};
 use quorate_harness::overrides::date;
 use serde_json::{Value, json};
 
 use super::backend::USED;
-use super::scene::{Scene, binding, json_costs, settlements, with_files};
+use super::scene::{RESERVE, Scene, binding, json_costs, monthly, settlements, with_files};
 use super::slots::with_slot;
 
-/// By then the cluster has forgotten a reservation that has expired, and a nonce is stale.
-const CUT_OFF: Duration = Duration::from_secs(65);
-const COUNTERS_MAX: usize = 100;
+const HOLD_TIMEOUT: Duration = Duration::from_secs(3);
+/// By then the cluster has forgotten a reservation that was not renewed.
+const CUT_OFF: Duration = HOLD_TIMEOUT.saturating_add(Duration::from_secs(65));
 
-/// Waits until this node says that no reservation of a client is in force.
-async fn until_expired(node: &Node, org: &str) {
-    let mut client = node.admin_client();
+async fn scene(on_expiry: &str) -> Scene {
+    let minute =
+        json!({"name": "minute", "algorithm": "CalendarWindow", "period": "Minute", "limit": 1000, "unit": "tokens"});
+    let mut billed = account_policy(&[with_slot(HOLD_TIMEOUT), vec![minute]].concat().into(), &[]);
+    billed["spec"]["onExpiry"] = on_expiry.into();
+    billed["spec"]["accounts"]["grace"] = "1m".into();
+    let plain = policy("plain", "", &json!([limit("FixedWindow", 1000, "1h")]));
+    let nodes = ClusterBuilder::new(3).set("LOG", "info,quorate_node_server::ext_proc=debug").set("LOG_CALLS", "true");
+    let cluster = with_files(nodes, &[billed, plain, binding(&json_costs())]).await;
+    cluster.start_nodes(..).await;
+    for node in cluster.nodes() {
+        date(node).await;
+    }
+    Scene::before_first_node(cluster).await
+}
+
+/// Pauses the first node until a client's reservation has expired, and has been refunded.
+async fn let_expire(scene: &Scene, org: &str) {
+    scene.node().signal(Signal::STOP);
+    let mut client = scene.cluster.node(1).admin_client();
     eventually(TIMEOUT, "the reservation has expired", async || {
         let periods = periods(&mut client, "").await;
         match periods.iter().filter(|period| period.client_id() == org).map(|period| period.reserved).sum::<u64>() {
@@ -26,77 +44,124 @@ async fn until_expired(node: &Node, org: &str) {
         }
     })
     .await;
+    scene.node().signal(Signal::CONT);
 }
 
-/// Two responses end on a node that is then cut off: that of `globex` has lost its reservation, and that of `acme` has one.
-/// Meanwhile the other nodes take `reports` reports with an id.
-async fn end_responses_while_cut_off(reports: usize) -> Scene {
-    let mut policy = account_policy(&with_slot(Duration::from_secs(3)).into(), &[]);
-    policy["spec"]["onExpiry"] = "Refund".into();
-    let nodes = ClusterBuilder::new(3).set("LOG", "info,quorate_node_server::ext_proc=debug").set("LOG_CALLS", "true");
-    let nodes = nodes.set("COUNTERS_MAX", COUNTERS_MAX.to_string());
-    let cluster = with_files(nodes, &[policy, binding(&json_costs())]).await;
-    cluster.start_nodes(..).await;
-    for node in cluster.nodes() {
-        date(node).await;
-    }
-    let scene = Scene::before_first_node(cluster).await;
-    let (node, others) = scene.cluster.nodes().split_first().unwrap();
+/// Lets a client's reservation expire, and leaves too little quota for another.
+async fn displace(scene: &Scene, org: &str) {
+    let lowered = json!({"client": {"client_id": org}, "name": "tokens", "id": "less", "grant": 100 - 100_000});
+    scene.node().admin_client().post(ADJUST, &lowered).await.unwrap().expect_status(200);
+    let_expire(scene, org).await;
+    scene.node().wait_for_log("its cost will be reported").await;
+}
 
-    let displaced = scene.events("globex", "a").await.unwrap();
-    let lowered = json!({"client": {"client_id": "globex"}, "name": "tokens", "id": "less", "grant": 100 - 100_000});
-    node.admin_client().post(ADJUST, &lowered).await.unwrap().expect_status(200);
+/// Waits until a client has paid for its request, and its response has a new reservation.
+async fn until_replaced(scene: &Scene, org: &str) {
+    eventually(TIMEOUT, "the response has a new reservation", async || match scene.account(org).await {
+        [(1, 0), (0, RESERVE)] => Ok(()),
+        account => Err(format!("{account:?}")),
+    })
+    .await;
+}
+
+/// The first node loses its cluster, and `end_responses` runs. Then the other nodes go on without it for over a minute.
+async fn cut_off(scene: &Scene, end_responses: impl AsyncFnOnce()) {
+    let (node, others) = scene.cluster.nodes().split_first().unwrap();
+    others.iter().for_each(Node::kill);
+    end_responses().await;
     node.signal(Signal::STOP);
-    until_expired(&others[0], "globex").await;
+    others.iter().for_each(Node::start);
+    others[0].wait_until_ready().await;
+    pause(CUT_OFF).await;
     node.signal(Signal::CONT);
-    node.wait_for_log("its cost will be reported").await;
+}
+
+/// `globex` loses its reservation before the outage. `acme` has one, and so has `initech`, whose response outlasts the outage.
+#[tokio::test(flavor = "multi_thread")]
+async fn true_costs_are_charged_once_after_an_outage_that_outlasts_their_reservations() {
+    let scene = scene("Refund").await;
+    let displaced = scene.events("globex", "a").await.unwrap();
+    displace(&scene, "globex").await;
     // Envoy's health check may have noticed the pause.
     let reserved = eventually(TIMEOUT, "Envoy uses the node again", async || {
         scene.events("acme", "b").await.map_err(|status| format!("status {status}"))
     })
     .await;
+    let running = scene.events("initech", "c").await.unwrap();
 
-    others.iter().for_each(Node::kill);
-    for (name, events) in [("a", displaced), ("b", reserved)] {
-        scene.model.finish(name);
+    cut_off(&scene, async || {
+        for (name, events) in [("a", displaced), ("b", reserved)] {
+            scene.model.finish(name);
+            assert!(events.completes().await);
+        }
+    })
+    .await;
+    scene.expect_metric(&settlements("read"), 2).await;
+    until_replaced(&scene, "initech").await;
+    scene.model.finish("c");
+    assert!(running.completes().await);
+    scene.expect_metric(&settlements("read"), 3).await;
+    scene.expect_metric(&settlements("lost"), 0).await;
+    for org in ["globex", "acme", "initech"] {
+        assert_eq!(scene.used(org).await, (1, USED), "{org}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reserve_that_was_kept_after_an_outage_is_not_charged_again_and_shows_as_lost() {
+    let scene = scene("Keep").await;
+    let events = scene.events("acme", "a").await.unwrap();
+    cut_off(&scene, async || {
+        scene.model.finish("a");
         assert!(events.completes().await);
-    }
-    node.signal(Signal::STOP);
-    others.iter().for_each(Node::start);
-    until_expired(&others[0], "acme").await;
-    let mut client = others[0].client();
-    for id in 0..reports {
-        let descriptors = json!([[{"key": "client_id", "value": "initech"}]]);
-        let report = json!({"id": id.to_string(), "costs": {"tokens": 1}, "descriptors": descriptors});
-        client.post("/v1/report", &report).await.unwrap().expect_status(200);
-    }
-    pause(CUT_OFF).await;
-    node.signal(Signal::CONT);
-    scene
-}
-
-/// The line of the call log for a client's response that was not settled.
-async fn unsettled(scene: &Scene, org: &str) -> Value {
-    let keys = json!({"client_id": org}).to_string();
-    let log = scene.node().wait_for_log(&keys).await;
-    let line: Value = serde_json::from_str(log.lines().find(|line| line.contains(&keys)).unwrap()).unwrap();
-    assert_eq!((&line["message"], &line["cost"]), (&json!("a call was not settled"), &json!({"tokens": USED})));
-    line
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn late_report_is_charged_once_and_a_late_settlement_shows_as_lost() {
-    let scene = end_responses_while_cut_off(1).await;
-    scene.expect_metric(&settlements("read"), 1).await;
+    })
+    .await;
     scene.expect_metric(&settlements("lost"), 1).await;
-    assert_eq!([scene.used("globex").await.1, scene.used("acme").await.1], [USED, 0]);
-    assert!(unsettled(&scene, "acme").await["error"].to_string().contains("forgotten the reservation"));
+    assert_eq!(scene.used("acme").await, (1, RESERVE));
+    let log = scene.node().wait_for_log("a call was not settled").await;
+    let line: Value = serde_json::from_str(log.lines().find(|line| line.contains("a call was not")).unwrap()).unwrap();
+    assert_eq!((&line["keys"], &line["cost"]), (&json!({"client_id": "acme"}), &json!({"tokens": USED})));
+    assert!(line["error"].to_string().contains("forgotten the reservation"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn late_report_shows_as_lost_if_its_domain_has_dropped_ids_meanwhile() {
-    let scene = end_responses_while_cut_off(COUNTERS_MAX + 1).await;
-    scene.expect_metric(&settlements("lost"), 2).await;
-    assert_eq!(scene.used("globex").await.1, 0);
-    assert!(unsettled(&scene, "globex").await["error"].to_string().contains("forgotten its id"));
+async fn response_is_not_reported_if_a_new_policy_has_kept_its_second_reservation() {
+    let scene = scene("Refund").await;
+    let events = scene.events("acme", "a").await.unwrap();
+    let mut keeping = account_policy(&monthly(1000, 100_000).into(), &[]);
+    keeping["metadata"]["name"] = "keeping".into();
+    scene.node().admin_client().put_policy(&keeping).await.unwrap();
+    let_expire(&scene, "acme").await;
+    until_replaced(&scene, "acme").await;
+    cut_off(&scene, async || {
+        scene.model.finish("a");
+        assert!(events.completes().await);
+    })
+    .await;
+    scene.expect_metric(&settlements("lost"), 1).await;
+    assert_eq!(scene.used("acme").await, (1, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reported_cost_belongs_to_the_period_of_its_reservation() {
+    let scene = scene("Refund").await;
+    let minute = eventually(Duration::from_mins(2), "a minute has some time left", async || {
+        let now = date(scene.node()).await;
+        if &now[17..19] < "45" { Ok(now[..16].to_owned()) } else { Err(now) }
+    })
+    .await;
+    let events = scene.events("acme", "a").await.unwrap();
+    displace(&scene, "acme").await;
+    eventually(Duration::from_mins(2), "the next minute has begun", async || {
+        let now = date(scene.node()).await;
+        if now.starts_with(&minute) { Err(now) } else { Ok(()) }
+    })
+    .await;
+    scene.model.finish("a");
+    assert!(events.completes().await);
+    scene.expect_metric(&settlements("read"), 1).await;
+    let ended = periods(&mut scene.node().admin_client(), &format!("endedAfter={minute}:00Z")).await;
+    let used: Vec<_> =
+        ended.iter().filter(|it| it.name == "minute" && it.used > 0).map(|it| (&it.start[..16], it.used)).collect();
+    assert_eq!(used, [(&*minute, USED)]);
 }

@@ -11,7 +11,7 @@ use crate::admission::{Consistency, REQUEST_BYTES_MAX};
 pub struct Action<'a> {
     pub operation: Operation<'a>,
     pub patience: Patience,
-    pub refund: Refund,
+    pub delivery: Delivery,
 }
 
 #[derive(Clone, Copy)]
@@ -36,22 +36,29 @@ pub enum Patience {
     WholeDeadline,
 }
 
-/// Whether a charge is [given back](super::refunds) if the request was already denied for lack of a decision.
+/// Which outbox takes the command. A part is sent until the last deadline of its commands, so these kinds share none.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Refund {
-    Never,
-    IfLate,
+pub enum Delivery {
+    Usual,
+    /// The charge is [given back](super::refunds) if the request was already denied for lack of a decision.
+    Refundable,
+    /// It is for a [response that was served](super::responses), and may wait for the end of an outage.
+    Served,
 }
 
 impl<'a> Action<'a> {
     pub const DECIDE: Self = Self::new(Operation::Decide, Patience::UntilOutage);
 
     pub const fn new(operation: Operation<'a>, patience: Patience) -> Self {
-        Self { operation, patience, refund: Refund::Never }
+        Self { operation, patience, delivery: Delivery::Usual }
     }
 
     pub const fn for_gateway(operation: Operation<'a>) -> Self {
-        Self { operation, patience: Patience::UntilOutage, refund: Refund::IfLate }
+        Self { operation, patience: Patience::UntilOutage, delivery: Delivery::Refundable }
+    }
+
+    pub const fn for_response(operation: Operation<'a>) -> Self {
+        Self { operation, patience: Patience::WholeDeadline, delivery: Delivery::Served }
     }
 
     /// Whether it is a decision without options, which a node may make by itself.

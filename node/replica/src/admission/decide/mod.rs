@@ -14,6 +14,7 @@ mod reports;
 mod reserved;
 mod reset_scope;
 mod resets;
+mod responses;
 mod round;
 mod sending;
 mod undecided;

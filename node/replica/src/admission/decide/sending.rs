@@ -7,7 +7,7 @@ use openraft_rt::Instant as _;
 use quorate_limits::{AttemptKind, Attempted, Charge, EncodedCommands, Matched, Outcome, ReservationOutcome, Rules};
 use quorate_node_platform::{Instant, Platform};
 
-use super::action::{Action, Operation, Patience, Refund};
+use super::action::{Action, Delivery, Operation, Patience};
 use super::refunds::may_charge_accounts;
 use super::reset_scope::ResetScope;
 use super::undecided::fails_open;
@@ -75,6 +75,9 @@ impl<P: Platform> Limiter<P> {
         commands: EncodedCommands,
         until: Instant<P>,
     ) -> Result<Outcomes, UnavailableReason> {
+        if action.delivery == Delivery::Served {
+            return self.served.submit(commands, until).await;
+        }
         let write_until = self.deadline_of(action, rules, matched, until);
         // Clients that are over their limit are denied for as long as that takes no write.
         let read_until = if write_until < until && !self.courier.silence.spares_reads() { write_until } else { until };
@@ -117,8 +120,8 @@ impl<P: Platform> Limiter<P> {
         if is_cut_short(write_until) {
             return Err(UnavailableReason::Deadline);
         }
-        match (action.refund, matched) {
-            (Refund::IfLate, [matched]) if is_given_back(rules, &matched.charges) => {
+        match (action.delivery, matched) {
+            (Delivery::Refundable, [matched]) if is_given_back(rules, &matched.charges) => {
                 Box::pin(self.commit_for_gateway(rules, matched, commands, write_until)).await
             }
             _ => self.commits.submit(commands, write_until).await,

@@ -50,7 +50,7 @@ pub struct Courier<P: Platform> {
     consensus: Consensus<P>,
     queue: Arc<LeaderQueue<P>>,
     session: Session,
-    /// Whether no session could be opened because the cluster is low on disk space.
+    /// Whether the last answer of a leader was that the cluster is low on disk space.
     disk_is_full: AtomicBool,
     pub silence: Silence<P>,
     pub unexpected: Unexpected,
@@ -81,7 +81,6 @@ impl<P: Platform> Courier<P> {
                 Ok(part) => self.deliver(&part, P::now() + OPEN_TIMEOUT, Duration::ZERO).await,
                 Err(too_large) => Err(UnavailableReason::TooLarge(too_large)),
             };
-            self.disk_is_full.store(opened == Err(UnavailableReason::DiskFull), Ordering::Relaxed);
             match opened {
                 Ok(PartOutcome::Done) => {
                     debug!("session opened");
@@ -144,11 +143,14 @@ impl<P: Platform> Courier<P> {
         }
     }
 
-    /// Takes the next number of the session. Waits for a session, but only for a moment if there is none because the
-    /// disk space is low.
+    /// Takes the next number of the session. While the disk space is low, it waits only for a moment for a session. And it does
+    /// not wait for a free number then, because a part that may have been applied keeps its number until its deadline.
     async fn number(&self, until: Instant<P>) -> Result<Numbered<'_>, UnavailableReason> {
         let remaining = until.saturating_duration_since(P::now());
-        let is_full = self.disk_is_full.load(Ordering::Relaxed);
+        let is_full = self.disk_is_full.load(Ordering::Relaxed) && self.silence.since().is_none();
+        if is_full && self.session.lacks_numbers() {
+            return Err(UnavailableReason::DiskFull);
+        }
         let remaining = if is_full { remaining.min(2 * DISK_FULL_PAUSE) } else { remaining };
         let numbered = P::timeout(remaining, self.session.number()).await;
         let reason = if is_full { UnavailableReason::DiskFull } else { UnavailableReason::Deadline };
@@ -186,6 +188,7 @@ impl<P: Platform> Courier<P> {
                     self.forward(leader, &part).await?
                 };
                 if matches!(answer, Ok(_) | Err(Refused::DiskFull)) {
+                    self.disk_is_full.store(answer.is_err(), Ordering::Relaxed);
                     self.silence.end();
                 }
                 Some(answer)

@@ -59,6 +59,11 @@ impl Session {
         wait_until(&self.changed, || self.open.lock().is_none().then_some(())).await;
     }
 
+    /// Whether a session is open, and its next number must wait for the answer to an earlier part.
+    pub fn lacks_numbers(&self) -> bool {
+        self.open.lock().as_ref().is_some_and(|open| !open.has_free_number())
+    }
+
     /// Takes the next number. Waits for a session, and until the state can keep the result.
     pub async fn number(&self) -> Numbered<'_> {
         wait_until(&self.freed, || {
@@ -112,7 +117,9 @@ mod tests {
         assert!(session.number().now_or_never().is_none(), "the result of the oldest part would be forgotten");
         drop(numbered_parts.remove(1));
         assert!(session.number().now_or_never().is_none(), "only the oldest part blocks new ones");
+        assert!(session.lacks_numbers());
         drop(numbered_parts.remove(0));
+        assert!(!session.lacks_numbers());
         let next = session.number().now_or_never().expect("a free number");
         assert_eq!((next.id, next.sequence), (SessionId(7), RESULTS_KEPT + 1));
     }
