@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_limits::binding::Binding;
 use quorate_limits::feature_level::EVERYDAY;
 use quorate_limits::{
-    Costs, OnExpiry, Policy, Request, ReservationCommand, ReservationId, ReservationOutcome, SpentAt,
+    Costs, OnExpiry, PolicyName, Request, ReservationCommand, ReservationId, ReservationOutcome, SpentAt,
 };
 use quorate_node_platform::Tokio;
 use quorate_node_replica::admission::{Reservation, UnavailableReason, Verdict};
@@ -35,13 +35,20 @@ pub(super) struct Reserved {
 }
 
 /// One reservation of a response, with what a report needs to take its place.
-#[derive(Clone, Copy)]
 pub(super) struct OpenReservation {
     id: ReservationId,
-    /// Whether nobody pays for it if it expires, so that its response can still be charged in full.
-    is_refunded: bool,
     /// It gives the report the reservation's period and plan.
     time: Option<SpentAt>,
+    /// `None` below [`EVERYDAY`], where a forgotten reservation is not reported.
+    expiry: Option<Expiry>,
+}
+
+/// What stays charged if a reservation expires.
+struct Expiry {
+    /// The policies with `onExpiry: Keep`. The others give everything back.
+    kept_by: Vec<PolicyName>,
+    /// Whether one of them keeps a `reserve` in place of a true cost. A hit or a constant cost is right as it is.
+    keeps_reserve: bool,
 }
 
 /// Why the charge for a response may differ from its costs.
@@ -61,22 +68,17 @@ pub(super) fn reservation(ttl: Duration) -> Reservation {
 }
 
 impl OpenReservation {
-    pub fn new(node: &Node<Tokio>, id: ReservationId, verdict: &Verdict) -> Self {
+    pub fn new(node: &Node<Tokio>, binding: &Binding, id: ReservationId, verdict: &Verdict) -> Self {
         if verdict.rules().level().0 < EVERYDAY {
-            return Self { id, is_refunded: false, time: None };
+            return Self { id, time: None, expiry: None };
         }
-        Self { id, is_refunded: is_refunded_at_expiry(verdict), time: node.date().map(SpentAt::of) }
+        let keeping = verdict.policies().filter(|(policy, ..)| policy.options.on_expiry == OnExpiry::Keep);
+        let kept_by: Vec<_> = keeping.map(|(policy, ..)| policy.name.clone()).collect();
+        let is_reserve = |unit: &str| binding.costs.iter().any(|cost| cost.unit == unit && cost.is_settled());
+        let keeps_reserve =
+            verdict.limits().any(|limit| kept_by.contains(limit.policy) && limit.unit.is_some_and(is_reserve));
+        Self { id, time: node.date().map(SpentAt::of), expiry: Some(Expiry { kept_by, keeps_reserve }) }
     }
-}
-
-/// A report charges all policies alike. So if their `onExpiry` differs, those with accounts decide: a plain limit may count a
-/// response twice, but no invoice does.
-fn is_refunded_at_expiry(verdict: &Verdict) -> bool {
-    let is_charged = |policy: &&Policy| verdict.limits().any(|limit| *limit.policy == policy.name && !limit.is_slots());
-    let charged = || verdict.policies().map(|(policy, ..)| policy).filter(is_charged);
-    let is_billed = charged().any(|policy| policy.options.accounts.is_some());
-    let mut deciding = charged().filter(|policy| policy.options.accounts.is_some() || !is_billed);
-    deciding.all(|policy| policy.options.on_expiry == OnExpiry::Refund)
 }
 
 impl Reserved {
@@ -87,8 +89,9 @@ impl Reserved {
         callers: &Caller,
         mut ended: oneshot::Receiver<Settlement>,
     ) -> (Settlement, Result<(), NotSettled>) {
-        let mut open = self.first;
-        let replaced = loop {
+        let mut replacement = None;
+        let (open, replaced) = loop {
+            let open = replacement.as_ref().unwrap_or(&self.first);
             tokio::select! {
                 biased;
                 settlement = &mut ended => {
@@ -100,14 +103,18 @@ impl Reserved {
             }
             // The response can outlast the minute in which an expired reservation can be settled.
             match Box::pin(self.replace(node, callers, open)).await {
-                Ok(Some(next)) => open = next,
-                other => break other,
+                Ok(Some(next)) => replacement = Some(next),
+                other => break (open, other),
             }
         };
         let settlement = ended.await.unwrap_or_default();
-        let result = match replaced {
-            Ok(_) => Box::pin(self.report(node, callers, open, 0, self.without_constants(&settlement.costs))).await,
-            Err(why) => Err(why),
+        let report = |skipped| {
+            Box::pin(self.report(node, callers, open.time, skipped, 0, self.without_constants(&settlement.costs)))
+        };
+        let result = match (replaced, &open.expiry) {
+            (Ok(_), _) => report(&[]).await,
+            (Err(NotSettled::Forgotten), Some(expiry)) => report(&expiry.kept_by).await.and(Err(NotSettled::Forgotten)),
+            (Err(why), _) => Err(why),
         };
         (settlement, result)
     }
@@ -141,7 +148,7 @@ impl Reserved {
         &self,
         node: &Node<Tokio>,
         callers: &Caller,
-        open: OpenReservation,
+        open: &OpenReservation,
         costs: &Costs,
     ) -> Result<(), NotSettled> {
         let (hits, costs) = if open.id == self.first.id {
@@ -151,8 +158,9 @@ impl Reserved {
         };
         let send = |deadline| node.limiter().settle_response(open.id, costs.clone(), deadline);
         let outcome = match until_answered(send).await {
-            Ok(ReservationOutcome::Unknown) if open.is_refunded => {
-                return self.report(node, callers, open, hits, costs).await;
+            Ok(ReservationOutcome::Unknown) if let Some(expiry) = &open.expiry => {
+                self.report(node, callers, open.time, &expiry.kept_by, hits, costs).await?;
+                return if expiry.keeps_reserve { Err(NotSettled::Forgotten) } else { Ok(()) };
             }
             // A second settlement is harmless. But it cannot tell whether the first was applied, so no report may follow.
             Err(UnavailableReason::OutcomeLost) => until_answered(send).await?,
@@ -170,7 +178,7 @@ impl Reserved {
         &self,
         node: &Node<Tokio>,
         callers: &Caller,
-        expired: OpenReservation,
+        expired: &OpenReservation,
     ) -> Result<Option<OpenReservation>, NotSettled> {
         let reserves = self.request.descriptors.iter().flat_map(|descriptor| descriptor.costs.iter());
         let kept = reserves.map(|(unit, amount)| (unit, if self.is_constant(unit) { amount } else { 0 })).collect();
@@ -181,7 +189,8 @@ impl Reserved {
         }
         let send = |deadline| node.limiter().reserve_for_response(&request, reservation(self.ttl), deadline);
         let attempted = until_answered(send).await?.ok();
-        let next = attempted.and_then(|it| Some(OpenReservation::new(node, it.reservation?.0, &it.verdict)));
+        let next =
+            attempted.and_then(|it| Some(OpenReservation::new(node, &self.binding, it.reservation?.0, &it.verdict)));
         if next.is_none() {
             tracing::debug!("a response has lost its reservation, so its cost will be reported");
         }
@@ -193,7 +202,8 @@ impl Reserved {
         &self,
         node: &Node<Tokio>,
         callers: &Caller,
-        expired: OpenReservation,
+        time: Option<SpentAt>,
+        skipped: &[PolicyName],
         hits: i64,
         costs: Costs,
     ) -> Result<(), NotSettled> {
@@ -202,11 +212,11 @@ impl Reserved {
         }
         let mut request = Request { hits, ..self.request.clone() };
         for descriptor in &mut request.descriptors {
-            (descriptor.costs, descriptor.is_report, descriptor.time) = (costs.clone(), true, expired.time);
+            (descriptor.costs, descriptor.is_report, descriptor.time) = (costs.clone(), true, time);
         }
-        let verdict = until_answered(|deadline| node.limiter().report_response(&request, deadline)).await?;
-        // A hit alone may have no limit, and that is no mistake.
-        if costs.iter().any(|(_, amount)| amount > 0) {
+        let verdict = until_answered(|deadline| node.limiter().report_response(&request, skipped, deadline)).await?;
+        // It is no mistake if no limit takes a hit alone, or what the skipped policies have kept.
+        if skipped.is_empty() && costs.iter().any(|(_, amount)| amount > 0) {
             callers.check_report(&request, &verdict);
         }
         Ok(())

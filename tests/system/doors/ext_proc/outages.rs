@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use quorate_harness::accounts::{ADJUST, account_policy, periods};
+use quorate_harness::accounts::{ADJUST, PeriodPage, account_policy, periods};
 use quorate_harness::client::{limit, policy};
 use quorate_harness::cluster::{ClusterBuilder, Node, Signal, TIMEOUT, eventually, pause};
 use quorate_harness::overrides::date;
 use serde_json::{Value, json};
 
 use super::backend::USED;
-use super::scene::{RESERVE, Scene, binding, json_costs, monthly, settlements, with_files};
+use super::scene::{Events, RESERVE, Scene, binding, json_costs, monthly, settlements, with_files};
 use super::slots::with_slot;
 
 const HOLD_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,6 +47,14 @@ async fn let_expire(scene: &Scene, org: &str) {
     scene.node().signal(Signal::CONT);
 }
 
+/// Envoy's health check may have noticed that the node was paused.
+async fn begin_after_pause(scene: &Scene, org: &str, name: &str) -> Events {
+    eventually(TIMEOUT, "Envoy uses the node again", async || {
+        scene.events(org, name).await.map_err(|status| format!("status {status}"))
+    })
+    .await
+}
+
 /// Lets a client's reservation expire, and leaves too little quota for another.
 async fn displace(scene: &Scene, org: &str) {
     let lowered = json!({"client": {"client_id": org}, "name": "tokens", "id": "less", "grant": 100 - 100_000});
@@ -82,11 +90,7 @@ async fn true_costs_are_charged_once_after_an_outage_that_outlasts_their_reserva
     let scene = scene("Refund").await;
     let displaced = scene.events("globex", "a").await.unwrap();
     displace(&scene, "globex").await;
-    // Envoy's health check may have noticed the pause.
-    let reserved = eventually(TIMEOUT, "Envoy uses the node again", async || {
-        scene.events("acme", "b").await.map_err(|status| format!("status {status}"))
-    })
-    .await;
+    let reserved = begin_after_pause(&scene, "acme", "b").await;
     let running = scene.events("initech", "c").await.unwrap();
 
     cut_off(&scene, async || {
@@ -124,22 +128,40 @@ async fn reserve_that_was_kept_after_an_outage_is_not_charged_again_and_shows_as
     assert!(line["error"].to_string().contains("forgotten the reservation"));
 }
 
+/// Only the second reservation of `acme` matches the new policy. The response of `globex` outlasts the outage.
 #[tokio::test(flavor = "multi_thread")]
-async fn response_is_not_reported_if_a_new_policy_has_kept_its_second_reservation() {
+async fn each_policy_follows_its_own_on_expiry_after_an_outage() {
     let scene = scene("Refund").await;
-    let events = scene.events("acme", "a").await.unwrap();
+    let ending = scene.events("acme", "a").await.unwrap();
     let mut keeping = account_policy(&monthly(1000, 100_000).into(), &[]);
     keeping["metadata"]["name"] = "keeping".into();
     scene.node().admin_client().put_policy(&keeping).await.unwrap();
     let_expire(&scene, "acme").await;
     until_replaced(&scene, "acme").await;
+    let running = begin_after_pause(&scene, "globex", "b").await;
     cut_off(&scene, async || {
         scene.model.finish("a");
-        assert!(events.completes().await);
+        assert!(ending.completes().await);
     })
     .await;
     scene.expect_metric(&settlements("lost"), 1).await;
-    assert_eq!(scene.used("acme").await, (1, 0));
+    eventually(TIMEOUT, "the running response has paid for its request", async || {
+        match scene.account("globex").await {
+            [(1, 0), (0, 0)] => Ok(()),
+            account => Err(format!("{account:?}")),
+        }
+    })
+    .await;
+    scene.model.finish("b");
+    assert!(running.completes().await);
+    scene.expect_metric(&settlements("lost"), 2).await;
+    for org in ["acme", "globex"] {
+        assert_eq!(scene.used(org).await, (1, USED), "{org}");
+    }
+    let kept: PeriodPage = scene.node().admin_client().get("/v1/accounts/default/keeping").await.unwrap().json();
+    let tokens: Vec<_> =
+        kept.periods.iter().filter(|period| period.name == "tokens").map(|period| period.used).collect();
+    assert_eq!(tokens, [RESERVE; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

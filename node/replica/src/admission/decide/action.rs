@@ -1,7 +1,7 @@
 //! What is done with a matched request, and its command.
 
 use quorate_limits::{
-    Attempt, AttemptKind, Command, EncodedCommands, Matched, ReservationCommand, SentNonce, TooLarge,
+    Attempt, AttemptKind, Command, EncodedCommands, Matched, PolicyName, ReservationCommand, SentNonce, TooLarge,
 };
 
 use super::reset_scope::ResetScope;
@@ -19,6 +19,8 @@ pub enum Operation<'a> {
     Decide,
     Read(Consistency),
     Reset(&'a ResetScope<'a>),
+    /// It charges all policies that match, except these.
+    Report(&'a [PolicyName]),
     Attempt(&'a UnmatchedAttempt, AttemptKind),
 }
 
@@ -84,7 +86,7 @@ impl<'a> Action<'a> {
         let revision = matched.revision;
         let charges = matched.charges.clone();
         match self.operation {
-            Operation::Decide | Operation::Read(_) => Command::Decide { revision, charges },
+            Operation::Decide | Operation::Read(_) | Operation::Report(_) => Command::Decide { revision, charges },
             Operation::Reset(_) => Command::Reset { revision, charges },
             Operation::Attempt(UnmatchedAttempt { attempt, nonce }, kind) => {
                 let attempt = Box::new(Attempt { revision, charges, ..attempt.clone() });

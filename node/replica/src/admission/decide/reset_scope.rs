@@ -1,8 +1,6 @@
 //! Which policies a reset may touch.
 
-use std::mem;
-
-use quorate_limits::{Matched, Policy, PolicyName, Rules};
+use quorate_limits::{Policy, PolicyName};
 
 /// The one policy to reset.
 #[derive(Clone, Copy, Debug)]
@@ -26,17 +24,6 @@ impl ResetScope<'_> {
         match self {
             Self::Client => !policy.count_by.is_empty(),
             Self::One(one) => one.name == Some(&policy.name) && (!one.needs_lockout || policy.has_lockout()),
-        }
-    }
-
-    /// Removes the charges of other policies.
-    #[cold]
-    pub fn narrow(self, rules: &Rules, matched: &mut Matched) {
-        let all = mem::take(&mut matched.charges).into_iter().zip(mem::take(&mut matched.descriptors));
-        let own = all.filter(|(charge, _)| rules.policy(charge.policy).is_some_and(|policy| self.contains(policy)));
-        (matched.charges, matched.descriptors) = own.unzip();
-        if matched.charges.is_empty() {
-            matched.revision = rules.revision();
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorate_limits::feature_level::ACCOUNTS;
-use quorate_limits::{AttemptKind, Costs, Request, ReservationCommand, ReservationId, ReservationOutcome};
+use quorate_limits::{AttemptKind, Costs, PolicyName, Request, ReservationCommand, ReservationId, ReservationOutcome};
 use quorate_node_platform::Platform;
 
 use super::action::{Action, Operation};
@@ -51,11 +51,20 @@ impl<P: Platform> Limiter<P> {
         self.attempt_once(request, action, deadline).await
     }
 
-    /// Charges a response that has no reservation. The request's descriptors are reports.
+    /// Charges a response that has no reservation, to all policies but the `skipped` ones. The request's descriptors are reports.
     ///
     /// # Errors
     /// When it was refused, or it is not known within `deadline` whether it was charged.
-    pub async fn report_response(&self, request: &Request, deadline: Duration) -> Result<Verdict, Unavailable> {
-        self.verdict(request, Action::for_response(Operation::Decide), deadline).await
+    pub async fn report_response(
+        &self,
+        request: &Request,
+        skipped: &[PolicyName],
+        deadline: Duration,
+    ) -> Result<Verdict, Unavailable> {
+        let verdict = self.verdict(request, Action::for_response(Operation::Report(skipped)), deadline).await?;
+        if !verdict.is_unmatched() {
+            verdict.note(&self.usage, request);
+        }
+        Ok(verdict)
     }
 }

@@ -3,12 +3,13 @@
 //! This module says what must hold before a round, which outcomes stand, and when the next round may begin. Single, batched and
 //! combined checks differ only in how they collect commands, and in that combined checks get no second round.
 
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
 use quorate_limits::feature_level::{ACCOUNTS, EVERYDAY, RESERVATIONS};
-use quorate_limits::{Matched, Outcome, Request, Rules};
+use quorate_limits::{Matched, Outcome, Policy, Request, Rules};
 use quorate_node_platform::{Instant, Platform};
 
 use super::action::{Action, Operation, Patience, UnmatchedAttempt};
@@ -135,8 +136,10 @@ impl<'a, P: Platform> Round<'a, P> {
 
     /// Turns a match by this round's rules into the charges to send.
     pub fn resolve(&self, action: Action<'_>, matched: &mut Matched) {
-        if let Operation::Reset(scope) = action.operation {
-            scope.narrow(&self.rules, matched);
+        match action.operation {
+            Operation::Reset(scope) => narrow(&self.rules, matched, |policy| scope.contains(policy)),
+            Operation::Report(skipped) => narrow(&self.rules, matched, |policy| !skipped.contains(&policy.name)),
+            _ => {}
         }
         self.limiter.resolve(&self.rules, matched, &self.corrections);
     }
@@ -188,6 +191,17 @@ impl<'a, P: Platform> Round<'a, P> {
         self.corrections.note(outcome);
         let may_end_early = self.repeats != Some(Patience::WholeDeadline) && fails_open(&self.rules, &matched.charges);
         self.repeats = Some(if may_end_early { action.patience } else { Patience::WholeDeadline });
+    }
+}
+
+/// Removes the charges of all policies that are not wanted.
+#[cold]
+fn narrow(rules: &Rules, matched: &mut Matched, is_wanted: impl Fn(&Policy) -> bool) {
+    let all = mem::take(&mut matched.charges).into_iter().zip(mem::take(&mut matched.descriptors));
+    let wanted = all.filter(|(charge, _)| rules.policy(charge.policy).is_some_and(&is_wanted));
+    (matched.charges, matched.descriptors) = wanted.unzip();
+    if matched.charges.is_empty() {
+        matched.revision = rules.revision();
     }
 }
 
