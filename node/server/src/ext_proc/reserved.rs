@@ -43,11 +43,11 @@ pub(super) struct OpenReservation {
     expiry: Option<Expiry>,
 }
 
-/// What stays charged if a reservation expires.
+/// What happens if a reservation expires.
 struct Expiry {
-    /// The policies with `onExpiry: Keep`. The others give everything back.
-    kept_by: Vec<PolicyName>,
-    /// Whether one of them keeps a `reserve` in place of a true cost. A hit or a constant cost is right as it is.
+    /// The policies that it has charged, and that give everything back.
+    refunded_by: Vec<PolicyName>,
+    /// Whether another policy keeps a `reserve` in place of a true cost. A hit or a constant cost is right as it is.
     keeps_reserve: bool,
 }
 
@@ -72,12 +72,17 @@ impl OpenReservation {
         if verdict.rules().level().0 < EVERYDAY {
             return Self { id, time: None, expiry: None };
         }
-        let keeping = verdict.policies().filter(|(policy, ..)| policy.options.on_expiry == OnExpiry::Keep);
-        let kept_by: Vec<_> = keeping.map(|(policy, ..)| policy.name.clone()).collect();
+        let rules = verdict.rules();
         let is_reserve = |unit: &str| binding.costs.iter().any(|cost| cost.unit == unit && cost.is_settled());
-        let keeps_reserve =
-            verdict.limits().any(|limit| kept_by.contains(limit.policy) && limit.unit.is_some_and(is_reserve));
-        Self { id, time: node.date().map(SpentAt::of), expiry: Some(Expiry { kept_by, keeps_reserve }) }
+        let mut expiry = Expiry { refunded_by: Vec::new(), keeps_reserve: false };
+        for limit in verdict.limits() {
+            if rules.find(limit.policy).is_none_or(|(.., policy)| policy.options.on_expiry == OnExpiry::Keep) {
+                expiry.keeps_reserve |= limit.unit.is_some_and(is_reserve);
+            } else if expiry.refunded_by.last() != Some(limit.policy) {
+                expiry.refunded_by.push(limit.policy.clone());
+            }
+        }
+        Self { id, time: node.date().map(SpentAt::of), expiry: Some(expiry) }
     }
 }
 
@@ -108,12 +113,13 @@ impl Reserved {
             }
         };
         let settlement = ended.await.unwrap_or_default();
-        let report = |skipped| {
-            Box::pin(self.report(node, callers, open.time, skipped, 0, self.without_constants(&settlement.costs)))
-        };
+        let report =
+            |only| Box::pin(self.report(node, callers, open.time, only, 0, self.without_constants(&settlement.costs)));
         let result = match (replaced, &open.expiry) {
-            (Ok(_), _) => report(&[]).await,
-            (Err(NotSettled::Forgotten), Some(expiry)) => report(&expiry.kept_by).await.and(Err(NotSettled::Forgotten)),
+            (Ok(_), _) => report(None).await,
+            (Err(NotSettled::Forgotten), Some(expiry)) => {
+                report(Some(&expiry.refunded_by)).await.and(Err(NotSettled::Forgotten))
+            }
             (Err(why), _) => Err(why),
         };
         (settlement, result)
@@ -159,7 +165,7 @@ impl Reserved {
         let send = |deadline| node.limiter().settle_response(open.id, costs.clone(), deadline);
         let outcome = match until_answered(send).await {
             Ok(ReservationOutcome::Unknown) if let Some(expiry) = &open.expiry => {
-                self.report(node, callers, open.time, &expiry.kept_by, hits, costs).await?;
+                self.report(node, callers, open.time, Some(&expiry.refunded_by), hits, costs).await?;
                 return if expiry.keeps_reserve { Err(NotSettled::Forgotten) } else { Ok(()) };
             }
             // A second settlement is harmless. But it cannot tell whether the first was applied, so no report may follow.
@@ -203,7 +209,7 @@ impl Reserved {
         node: &Node<Tokio>,
         callers: &Caller,
         time: Option<SpentAt>,
-        skipped: &[PolicyName],
+        only: Option<&[PolicyName]>,
         hits: i64,
         costs: Costs,
     ) -> Result<(), NotSettled> {
@@ -214,9 +220,9 @@ impl Reserved {
         for descriptor in &mut request.descriptors {
             (descriptor.costs, descriptor.is_report, descriptor.time) = (costs.clone(), true, time);
         }
-        let verdict = until_answered(|deadline| node.limiter().report_response(&request, skipped, deadline)).await?;
-        // It is no mistake if no limit takes a hit alone, or what the skipped policies have kept.
-        if skipped.is_empty() && costs.iter().any(|(_, amount)| amount > 0) {
+        let verdict = until_answered(|deadline| node.limiter().report_response(&request, only, deadline)).await?;
+        // A narrowed report may lack a limit for its costs, because another policy has kept them.
+        if only.is_none() && costs.iter().any(|(_, amount)| amount > 0) {
             callers.check_report(&request, &verdict);
         }
         Ok(())

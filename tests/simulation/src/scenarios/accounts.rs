@@ -120,7 +120,7 @@ pub fn responses_are_charged_across_an_outage(seed: u64, bug: Option<Bug>) -> Re
         };
         let (settled, reported, forgotten) = join3(
             limiter.settle_response(in_time, costs(USED), DEADLINE),
-            limiter.report_response(&report, &[], DEADLINE),
+            limiter.report_response(&report, None, DEADLINE),
             outage,
         )
         .await;

@@ -91,7 +91,15 @@ async fn true_costs_are_charged_once_after_an_outage_that_outlasts_their_reserva
     let displaced = scene.events("globex", "a").await.unwrap();
     displace(&scene, "globex").await;
     let reserved = begin_after_pause(&scene, "acme", "b").await;
+    let mut trial = account_policy(&monthly(1000, 100_000).into(), &[]);
+    trial["metadata"]["name"] = "trial".into();
+    trial["spec"]["onExpiry"] = "Refund".into();
+    trial["spec"]["overrides"] = json!([{"match": [{"key": "client_id", "exact": "initech"}], "exempt": true}]);
+    let mut admin = scene.node().admin_client();
+    admin.put_policy(&trial).await.unwrap();
     let running = scene.events("initech", "c").await.unwrap();
+    trial["spec"]["overrides"] = json!([]);
+    admin.put_policy(&trial).await.unwrap();
 
     cut_off(&scene, async || {
         for (name, events) in [("a", displaced), ("b", reserved)] {
@@ -109,6 +117,10 @@ async fn true_costs_are_charged_once_after_an_outage_that_outlasts_their_reserva
     for org in ["globex", "acme", "initech"] {
         assert_eq!(scene.used(org).await, (1, USED), "{org}");
     }
+    // The request of `acme` is older than this policy, and that of `initech` was exempt from it.
+    let trial: PeriodPage = scene.node().admin_client().get("/v1/accounts/default/trial").await.unwrap().json();
+    let mut charged = trial.periods.iter().filter(|period| period.used > 0);
+    assert!(!charged.any(|period| period.client_id() == "acme" || period.name == "requests"), "{trial:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -19,8 +19,8 @@ pub enum Operation<'a> {
     Decide,
     Read(Consistency),
     Reset(&'a ResetScope<'a>),
-    /// It charges all policies that match, except these.
-    Report(&'a [PolicyName]),
+    /// It charges only these of the policies that match. `None` charges all.
+    Report(Option<&'a [PolicyName]>),
     Attempt(&'a UnmatchedAttempt, AttemptKind),
 }
 

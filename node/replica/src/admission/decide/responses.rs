@@ -51,17 +51,17 @@ impl<P: Platform> Limiter<P> {
         self.attempt_once(request, action, deadline).await
     }
 
-    /// Charges a response that has no reservation, to all policies but the `skipped` ones. The request's descriptors are reports.
+    /// Charges a response that has no reservation, to all policies that match or `only` to these. The request's descriptors are reports.
     ///
     /// # Errors
     /// When it was refused, or it is not known within `deadline` whether it was charged.
     pub async fn report_response(
         &self,
         request: &Request,
-        skipped: &[PolicyName],
+        only: Option<&[PolicyName]>,
         deadline: Duration,
     ) -> Result<Verdict, Unavailable> {
-        let verdict = self.verdict(request, Action::for_response(Operation::Report(skipped)), deadline).await?;
+        let verdict = self.verdict(request, Action::for_response(Operation::Report(only)), deadline).await?;
         if !verdict.is_unmatched() {
             verdict.note(&self.usage, request);
         }

@@ -138,7 +138,7 @@ impl<'a, P: Platform> Round<'a, P> {
     pub fn resolve(&self, action: Action<'_>, matched: &mut Matched) {
         match action.operation {
             Operation::Reset(scope) => narrow(&self.rules, matched, |policy| scope.contains(policy)),
-            Operation::Report(skipped) => narrow(&self.rules, matched, |policy| !skipped.contains(&policy.name)),
+            Operation::Report(Some(only)) => narrow(&self.rules, matched, |policy| only.contains(&policy.name)),
             _ => {}
         }
         self.limiter.resolve(&self.rules, matched, &self.corrections);
