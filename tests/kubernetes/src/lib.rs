@@ -31,6 +31,7 @@ pub mod memory;
 pub mod namespace;
 pub mod network_policy;
 pub mod objects;
+mod port_probe;
 pub mod redis;
 pub mod s3;
 pub mod service_clients;

@@ -9,10 +9,10 @@ use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, List
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use tokio::net::TcpStream;
 
 use super::commands::{kubectl, try_kubectl};
 use super::objects::{HTTP_PORT, cluster, condition, has_condition};
+use super::port_probe::probe;
 use crate::eventually;
 
 /// How long Kubernetes nodes may take to learn the pods of a Service.
@@ -162,7 +162,7 @@ impl<'a> TestNamespace<'a> {
         let address = service.spec.and_then(|spec| spec.cluster_ip).unwrap_or_default();
         let address = SocketAddr::new(address.parse().unwrap_or_else(|error| panic!("{address}: {error}")), HTTP_PORT);
         eventually(SERVICE_TIMEOUT, "the Service accepts connections", async || {
-            TcpStream::connect(address).await.map(drop).map_err(|error| error.to_string())
+            probe(address).await.map_err(|error| error.to_string())
         })
         .await;
         address

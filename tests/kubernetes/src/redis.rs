@@ -4,9 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quorate_harness::redis::Connection;
-use tokio::net::TcpStream;
 
 use crate::eventually;
+use crate::port_probe::probe;
 
 /// The port of a limiter and of its Service.
 pub const REDIS_PORT: u16 = 6379;
@@ -19,7 +19,7 @@ pub async fn call(host: IpAddr, command: &str) -> String {
 /// Waits until the port is open and the cluster has raised its feature level to that of keys.
 pub async fn wait_for_port(deadline: Duration, host: IpAddr) {
     eventually(deadline, "the Redis protocol is served", async || {
-        TcpStream::connect((host, REDIS_PORT)).await.map_err(|error| error.to_string())?;
+        probe(SocketAddr::new(host, REDIS_PORT)).await.map_err(|error| error.to_string())?;
         let reply = call(host, "DBSIZE").await;
         if reply.starts_with(':') { Ok(()) } else { Err(reply) }
     })
