@@ -164,7 +164,7 @@ impl ExternalProcessor {
                 self.callers.check_request(request, &verdict);
                 let has_slots = slots.is_some();
                 let reserved = reservation.map(|(id, ttl)| {
-                    let first = OpenReservation::new(&self.node, binding, id, &verdict);
+                    let first = OpenReservation::new(&self.node, id, &verdict);
                     Reserved { first, ttl, has_slots, binding: Arc::clone(binding), request: request.clone() }
                 });
                 (Ok(verdict), reserved)

@@ -36,6 +36,7 @@ use crate::metrics::{ExtProcMetrics, Metrics, Uncounted};
 mod admission;
 mod call_log;
 mod catch_all;
+mod charged_limits;
 mod conversation;
 mod cost_reader;
 mod denial;

@@ -14,6 +14,7 @@ use quorate_node_replica::node::Node;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use super::charged_limits::{ChargedLimits, LimitGone};
 use super::meter::Settlement;
 use super::retries::until_answered;
 use crate::caller::Caller;
@@ -39,16 +40,9 @@ pub(super) struct OpenReservation {
     id: ReservationId,
     /// It gives the report the reservation's period and plan.
     time: Option<SpentAt>,
-    /// `None` below [`EVERYDAY`], where a forgotten reservation is not reported.
-    expiry: Option<Expiry>,
-}
-
-/// What happens if a reservation expires.
-struct Expiry {
-    /// The policies that it has charged, and that give everything back.
-    refunded_by: Vec<PolicyName>,
-    /// Whether another policy keeps a `reserve` in place of a true cost. A hit or a constant cost is right as it is.
-    keeps_reserve: bool,
+    limits: ChargedLimits,
+    /// Below [`EVERYDAY`], a forgotten reservation is not reported, and what follows an expired one charges all matching policies.
+    is_everyday: bool,
 }
 
 /// Why the charge for a response may differ from its costs.
@@ -58,6 +52,8 @@ pub(super) enum NotSettled {
     Unavailable(#[from] UnavailableReason),
     #[error("the cluster was unavailable until it had forgotten the reservation")]
     Forgotten,
+    #[error(transparent)]
+    LimitGone(#[from] LimitGone),
     #[error("somebody else has settled or released the reservation")]
     Ended,
 }
@@ -68,21 +64,15 @@ pub(super) fn reservation(ttl: Duration) -> Reservation {
 }
 
 impl OpenReservation {
-    pub fn new(node: &Node<Tokio>, binding: &Binding, id: ReservationId, verdict: &Verdict) -> Self {
-        if verdict.rules().level().0 < EVERYDAY {
-            return Self { id, time: None, expiry: None };
-        }
-        let rules = verdict.rules();
-        let is_reserve = |unit: &str| binding.costs.iter().any(|cost| cost.unit == unit && cost.is_settled());
-        let mut expiry = Expiry { refunded_by: Vec::new(), keeps_reserve: false };
-        for limit in verdict.limits() {
-            if rules.find(limit.policy).is_none_or(|(.., policy)| policy.options.on_expiry == OnExpiry::Keep) {
-                expiry.keeps_reserve |= limit.unit.is_some_and(is_reserve);
-            } else if expiry.refunded_by.last() != Some(limit.policy) {
-                expiry.refunded_by.push(limit.policy.clone());
-            }
-        }
-        Self { id, time: node.date().map(SpentAt::of), expiry: Some(expiry) }
+    pub fn new(node: &Node<Tokio>, id: ReservationId, verdict: &Verdict) -> Self {
+        let is_everyday = verdict.rules().level().0 >= EVERYDAY;
+        let time = node.date().filter(|_| is_everyday).map(SpentAt::of);
+        Self { id, time, limits: ChargedLimits::of(verdict), is_everyday }
+    }
+
+    /// The policies that may be charged in place of these of its limits. A newer one has not admitted the request.
+    fn only(&self, limits: &ChargedLimits) -> Option<Vec<PolicyName>> {
+        self.is_everyday.then(|| limits.policies())
     }
 }
 
@@ -95,6 +85,7 @@ impl Reserved {
         mut ended: oneshot::Receiver<Settlement>,
     ) -> (Settlement, Result<(), NotSettled>) {
         let mut replacement = None;
+        let mut earlier = Ok(());
         let (open, replaced) = loop {
             let open = replacement.as_ref().unwrap_or(&self.first);
             tokio::select! {
@@ -102,27 +93,33 @@ impl Reserved {
                 settlement = &mut ended => {
                     let settlement = settlement.unwrap_or_default();
                     let result = Box::pin(self.settle(node, callers, open, &settlement.costs)).await;
-                    return (settlement, result);
+                    return (settlement, result.and(earlier));
                 }
                 () = self.renew_until_expired(node, open.id) => {}
             }
             // The response can outlast the minute in which an expired reservation can be settled.
-            match Box::pin(self.replace(node, callers, open)).await {
+            match Box::pin(self.settle(node, callers, open, &self.only_constants())).await {
+                Ok(()) => {}
+                // The other limits must still get the response's costs.
+                gone @ Err(NotSettled::LimitGone(_)) => earlier = gone,
+                Err(why) => break (open, Err(why)),
+            }
+            match Box::pin(self.reserve_again(node)).await {
                 Ok(Some(next)) => replacement = Some(next),
                 other => break (open, other),
             }
         };
         let settlement = ended.await.unwrap_or_default();
-        let report =
-            |only| Box::pin(self.report(node, callers, open.time, only, 0, self.without_constants(&settlement.costs)));
-        let result = match (replaced, &open.expiry) {
-            (Ok(_), _) => report(None).await,
-            (Err(NotSettled::Forgotten), Some(expiry)) => {
-                report(Some(&expiry.refunded_by)).await.and(Err(NotSettled::Forgotten))
+        let costs = self.without_constants(&settlement.costs);
+        let result = match replaced {
+            Ok(_) => Box::pin(self.report(node, callers, open, &self.first.limits, 0, &costs)).await,
+            Err(NotSettled::Forgotten) if open.is_everyday => {
+                let refunded = open.limits.with(OnExpiry::Refund);
+                Box::pin(self.report(node, callers, open, &refunded, 0, &costs)).await.and(Err(NotSettled::Forgotten))
             }
-            (Err(why), _) => Err(why),
+            Err(why) => Err(why),
         };
-        (settlement, result)
+        (settlement, result.and(earlier))
     }
 
     /// A reservation expires if the cluster is unavailable for most of its time.
@@ -149,6 +146,18 @@ impl Reserved {
         costs.iter().filter(|(unit, _)| !self.is_constant(unit)).collect()
     }
 
+    /// What an expired reservation is settled with while its response runs.
+    fn only_constants(&self) -> Costs {
+        let reserves = self.request.descriptors.iter().flat_map(|descriptor| descriptor.costs.iter());
+        reserves.map(|(unit, amount)| (unit, if self.is_constant(unit) { amount } else { 0 })).collect()
+    }
+
+    /// Whether a policy keeps a `reserve` in place of a true cost. A hit or a constant cost is right as it is.
+    fn keeps_reserve(&self, expired: &OpenReservation) -> bool {
+        let is_reserve = |unit: &str| self.binding.costs.iter().any(|cost| cost.unit == unit && cost.is_settled());
+        expired.limits.with(OnExpiry::Keep).units().any(is_reserve)
+    }
+
     /// Settles a reservation with the hits and costs that belong to it, or reports them if the cluster has forgotten it.
     async fn settle(
         &self,
@@ -157,74 +166,75 @@ impl Reserved {
         open: &OpenReservation,
         costs: &Costs,
     ) -> Result<(), NotSettled> {
-        let (hits, costs) = if open.id == self.first.id {
-            (self.request.hits, costs.clone())
-        } else {
-            (0, self.without_constants(costs))
-        };
+        let is_first = open.id == self.first.id;
+        let (hits, costs) =
+            if is_first { (self.request.hits, costs.clone()) } else { (0, self.without_constants(costs)) };
         let send = |deadline| node.limiter().settle_response(open.id, costs.clone(), deadline);
-        let outcome = match until_answered(send).await {
-            Ok(ReservationOutcome::Unknown) if let Some(expiry) = &open.expiry => {
-                self.report(node, callers, open.time, Some(&expiry.refunded_by), hits, costs).await?;
-                return if expiry.keeps_reserve { Err(NotSettled::Forgotten) } else { Ok(()) };
+        match until_answered(send).await {
+            Ok(ReservationOutcome::Unknown) if open.is_everyday => {
+                let refunded = open.limits.with(OnExpiry::Refund);
+                match self.report(node, callers, open, &refunded, hits, &costs).await {
+                    Ok(()) | Err(NotSettled::LimitGone(_)) if self.keeps_reserve(open) => Err(NotSettled::Forgotten),
+                    reported => reported,
+                }
             }
             // A second settlement is harmless. But it cannot tell whether the first was applied, so no report may follow.
-            Err(UnavailableReason::OutcomeLost) => until_answered(send).await?,
-            answer => answer?,
-        };
-        match outcome {
-            ReservationOutcome::Settled(_) | ReservationOutcome::SettledCosts(_) => Ok(()),
-            ReservationOutcome::Unknown => Err(NotSettled::Forgotten),
-            _ => Err(NotSettled::Ended),
-        }
+            Err(UnavailableReason::OutcomeLost) => settled(&until_answered(send).await?),
+            answer => settled(&answer?),
+        }?;
+        if is_first { Ok(()) } else { Ok(self.first.limits.check_reached(&open.limits, hits, &costs)?) }
     }
 
-    /// Settles an expired reservation without the response's costs, and reserves again. `None` if others have taken the quota.
-    async fn replace(
-        &self,
-        node: &Node<Tokio>,
-        callers: &Caller,
-        expired: &OpenReservation,
-    ) -> Result<Option<OpenReservation>, NotSettled> {
-        let reserves = self.request.descriptors.iter().flat_map(|descriptor| descriptor.costs.iter());
-        let kept = reserves.map(|(unit, amount)| (unit, if self.is_constant(unit) { amount } else { 0 })).collect();
-        self.settle(node, callers, expired, &kept).await?;
+    /// Replaces an expired reservation. `None` if others have taken the quota.
+    async fn reserve_again(&self, node: &Node<Tokio>) -> Result<Option<OpenReservation>, NotSettled> {
         let mut request = Request { hits: 0, ..self.request.clone() };
         for descriptor in &mut request.descriptors {
             descriptor.costs = self.without_constants(&descriptor.costs);
         }
-        let send = |deadline| node.limiter().reserve_for_response(&request, reservation(self.ttl), deadline);
+        let only = self.first.only(&self.first.limits);
+        let send =
+            |deadline| node.limiter().reserve_for_response(&request, only.as_deref(), reservation(self.ttl), deadline);
         let attempted = until_answered(send).await?.ok();
-        let next =
-            attempted.and_then(|it| Some(OpenReservation::new(node, &self.binding, it.reservation?.0, &it.verdict)));
+        let next = attempted.and_then(|it| Some(OpenReservation::new(node, it.reservation?.0, &it.verdict)));
         if next.is_none() {
             tracing::debug!("a response has lost its reservation, so its cost will be reported");
         }
         Ok(next)
     }
 
-    /// Charges a response in place of a reservation that has expired.
+    /// Charges a response to these `limits`, in place of a reservation that has expired.
     async fn report(
         &self,
         node: &Node<Tokio>,
         callers: &Caller,
-        time: Option<SpentAt>,
-        only: Option<&[PolicyName]>,
+        expired: &OpenReservation,
+        limits: &ChargedLimits,
         hits: i64,
-        costs: Costs,
+        costs: &Costs,
     ) -> Result<(), NotSettled> {
         if hits == 0 && costs.is_empty() {
             return Ok(());
         }
         let mut request = Request { hits, ..self.request.clone() };
         for descriptor in &mut request.descriptors {
-            (descriptor.costs, descriptor.is_report, descriptor.time) = (costs.clone(), true, time);
+            (descriptor.costs, descriptor.is_report, descriptor.time) = (costs.clone(), true, expired.time);
         }
-        let verdict = until_answered(|deadline| node.limiter().report_response(&request, only, deadline)).await?;
-        // A narrowed report may lack a limit for its costs, because another policy has kept them.
-        if only.is_none() && costs.iter().any(|(_, amount)| amount > 0) {
+        let only = expired.only(limits);
+        let send = |deadline| node.limiter().report_response(&request, only.as_deref(), deadline);
+        let verdict = until_answered(send).await?;
+        let reached = limits.check_reached(&ChargedLimits::of(&verdict), hits, costs);
+        // A narrowed report needs no other limit, because a policy that it leaves out may have kept or exempted the costs.
+        if (only.is_none() || reached.is_err()) && costs.iter().any(|(_, amount)| amount > 0) {
             callers.check_report(&request, &verdict);
         }
-        Ok(())
+        Ok(reached?)
+    }
+}
+
+fn settled(outcome: &ReservationOutcome) -> Result<(), NotSettled> {
+    match outcome {
+        ReservationOutcome::Settled(_) | ReservationOutcome::SettledCosts(_) => Ok(()),
+        ReservationOutcome::Unknown => Err(NotSettled::Forgotten),
+        _ => Err(NotSettled::Ended),
     }
 }

@@ -203,7 +203,7 @@ impl ExtProcMetrics {
         if is_due(&self.lost_logged) {
             tracing::warn!(
                 binding = policy_ref(binding),
-                "a response was not settled, so its policies' onExpiry decides what is charged: {why}"
+                "a response was not settled, so its client may not be charged its true cost: {why}"
             );
         }
     }

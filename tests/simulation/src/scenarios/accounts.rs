@@ -94,11 +94,17 @@ pub fn responses_are_charged_across_an_outage(seed: u64, bug: Option<Bug>) -> Re
         let running = cluster.node(FOLLOWER);
         let limiter = running.node.limiter();
         ensure_policies(run, &running, vec![account_clients::policy()]).await;
+        let own = [account_clients::policy_name()];
+        let wanted = Reservation { ttl: Duration::from_secs(3), slots: 1, wait: Duration::ZERO, owner: None };
+        // The witness gets no ticket for these, so the lists must show nothing of them.
+        let spared = request("d", Operation::Reserve, AMOUNTS);
+        limiter.reserve_for_response(&spared, Some(&[]), wanted.clone(), DEADLINE).await.unwrap().unwrap();
+        limiter.report_response(&request("d", Operation::Report, USED), Some(&[]), DEADLINE).await.unwrap();
         let reserve = async |customer| {
             let ticket = run.witness().accounts.send(customer, Operation::Reserve, AMOUNTS);
-            let wanted = Reservation { ttl: Duration::from_secs(3), slots: 1, wait: Duration::ZERO, owner: None };
             let request = request(customer, Operation::Reserve, AMOUNTS);
-            let attempted = limiter.reserve_for_response(&request, wanted, DEADLINE).await.unwrap().unwrap();
+            let attempted =
+                limiter.reserve_for_response(&request, Some(&own), wanted.clone(), DEADLINE).await.unwrap().unwrap();
             run.verify(|witness, _| witness.accounts.charged(ticket, PeriodEnds::default()));
             (ticket, attempted.reservation.expect("it is admitted").0)
         };
@@ -120,7 +126,7 @@ pub fn responses_are_charged_across_an_outage(seed: u64, bug: Option<Bug>) -> Re
         };
         let (settled, reported, forgotten) = join3(
             limiter.settle_response(in_time, costs(USED), DEADLINE),
-            limiter.report_response(&report, None, DEADLINE),
+            limiter.report_response(&report, Some(&own), DEADLINE),
             outage,
         )
         .await;

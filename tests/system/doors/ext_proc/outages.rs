@@ -32,6 +32,27 @@ async fn scene(on_expiry: &str) -> Scene {
     Scene::before_first_node(cluster).await
 }
 
+/// Another policy with accounts, which refunds an expired reservation.
+fn refunding(name: &str, limits: &[Value]) -> Value {
+    let mut policy = account_policy(&limits.into(), &[]);
+    policy["metadata"]["name"] = name.into();
+    policy["spec"]["onExpiry"] = "Refund".into();
+    policy
+}
+
+fn exempting(org: &str, policy: &Value) -> Value {
+    let mut policy = policy.clone();
+    policy["spec"]["overrides"] = json!([{"match": [{"key": "client_id", "exact": org}], "exempt": true}]);
+    policy
+}
+
+/// The clients that have used something of a policy.
+async fn charged_clients(scene: &Scene, policy: &str) -> Vec<String> {
+    let path = format!("/v1/accounts/default/{policy}");
+    let page: PeriodPage = scene.node().admin_client().get(&path).await.unwrap().json();
+    page.periods.iter().filter(|period| period.used > 0).map(|period| period.client_id().to_owned()).collect()
+}
+
 /// Pauses the first node until a client's reservation has expired, and has been refunded.
 async fn let_expire(scene: &Scene, org: &str) {
     scene.node().signal(Signal::STOP);
@@ -85,20 +106,21 @@ async fn cut_off(scene: &Scene, end_responses: impl AsyncFnOnce()) {
 }
 
 /// `globex` loses its reservation before the outage. `acme` has one, and so has `initech`, whose response outlasts the outage.
+/// So does that of `umbrella`, which a policy for requests exempts in the meantime.
 #[tokio::test(flavor = "multi_thread")]
 async fn true_costs_are_charged_once_after_an_outage_that_outlasts_their_reservations() {
     let scene = scene("Refund").await;
     let displaced = scene.events("globex", "a").await.unwrap();
     displace(&scene, "globex").await;
     let reserved = begin_after_pause(&scene, "acme", "b").await;
-    let mut trial = account_policy(&monthly(1000, 100_000).into(), &[]);
-    trial["metadata"]["name"] = "trial".into();
-    trial["spec"]["onExpiry"] = "Refund".into();
-    trial["spec"]["overrides"] = json!([{"match": [{"key": "client_id", "exact": "initech"}], "exempt": true}]);
+    let trial = refunding("trial", &monthly(1000, 100_000));
     let mut admin = scene.node().admin_client();
-    admin.put_policy(&trial).await.unwrap();
+    let calls = refunding("calls", &monthly(1000, 100_000)[..1]);
+    admin.put_policy(&calls).await.unwrap();
+    let exempted = scene.events("umbrella", "d").await.unwrap();
+    admin.put_policy(&exempting("umbrella", &calls)).await.unwrap();
+    admin.put_policy(&exempting("initech", &trial)).await.unwrap();
     let running = scene.events("initech", "c").await.unwrap();
-    trial["spec"]["overrides"] = json!([]);
     admin.put_policy(&trial).await.unwrap();
 
     cut_off(&scene, async || {
@@ -114,13 +136,41 @@ async fn true_costs_are_charged_once_after_an_outage_that_outlasts_their_reserva
     assert!(running.completes().await);
     scene.expect_metric(&settlements("read"), 3).await;
     scene.expect_metric(&settlements("lost"), 0).await;
-    for org in ["globex", "acme", "initech"] {
+    until_replaced(&scene, "umbrella").await;
+    scene.model.finish("d");
+    assert!(exempted.completes().await);
+    scene.expect_metric(&settlements("lost"), 1).await;
+    for org in ["globex", "acme", "initech", "umbrella"] {
         assert_eq!(scene.used(org).await, (1, USED), "{org}");
     }
-    // The request of `acme` is older than this policy, and that of `initech` was exempt from it.
-    let trial: PeriodPage = scene.node().admin_client().get("/v1/accounts/default/trial").await.unwrap().json();
-    let mut charged = trial.periods.iter().filter(|period| period.used > 0);
-    assert!(!charged.any(|period| period.client_id() == "acme" || period.name == "requests"), "{trial:?}");
+    assert_eq!(charged_clients(&scene, "calls").await, ["initech"]);
+    // The request of `initech` was exempt from this policy, and the others are older.
+    assert_eq!(charged_clients(&scene, "trial").await, [""; 0]);
+}
+
+/// `acme` gets a new reservation, and the cost of `globex` is reported.
+#[tokio::test(flavor = "multi_thread")]
+async fn policy_that_exempts_a_client_after_its_request_makes_the_cost_of_an_expired_reservation_show_as_lost() {
+    let scene = scene("Refund").await;
+    let trial = refunding("trial", &monthly(1000, 100_000)[1..]);
+    let mut admin = scene.node().admin_client();
+    admin.put_policy(&trial).await.unwrap();
+    for (lost, org) in [(1, "acme"), (2, "globex")] {
+        let events = begin_after_pause(&scene, org, org).await;
+        admin.put_policy(&exempting(org, &trial)).await.unwrap();
+        if org == "acme" {
+            let_expire(&scene, org).await;
+            until_replaced(&scene, org).await;
+        } else {
+            displace(&scene, org).await;
+        }
+        scene.model.finish(org);
+        assert!(events.completes().await);
+        scene.expect_metric(&settlements("lost"), lost).await;
+        assert_eq!(scene.used(org).await, (1, USED), "{org}");
+    }
+    assert_eq!(charged_clients(&scene, "trial").await, [""; 0]);
+    scene.node().wait_for_log("of policy default/trial no longer applies").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,13 +190,14 @@ async fn reserve_that_was_kept_after_an_outage_is_not_charged_again_and_shows_as
     assert!(line["error"].to_string().contains("forgotten the reservation"));
 }
 
-/// Only the second reservation of `acme` matches the new policy. The response of `globex` outlasts the outage.
+/// A policy begins to keep its charges between the two reservations of `acme`. The response of `globex` outlasts the outage.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_policy_follows_its_own_on_expiry_after_an_outage() {
     let scene = scene("Refund").await;
+    let mut keeping = refunding("keeping", &monthly(1000, 100_000));
+    scene.node().admin_client().put_policy(&keeping).await.unwrap();
     let ending = scene.events("acme", "a").await.unwrap();
-    let mut keeping = account_policy(&monthly(1000, 100_000).into(), &[]);
-    keeping["metadata"]["name"] = "keeping".into();
+    keeping["spec"]["onExpiry"] = "Keep".into();
     scene.node().admin_client().put_policy(&keeping).await.unwrap();
     let_expire(&scene, "acme").await;
     until_replaced(&scene, "acme").await;

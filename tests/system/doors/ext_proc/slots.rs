@@ -83,6 +83,7 @@ async fn reservation_that_expires_in_an_outage_is_replaced_and_its_cost_is_charg
     scene.model.finish("c");
     assert!(exempted.completes().await);
     scene.expect_metric(r#"quorate_unrecorded_reports_total{door="ext_proc",reason="exempt"}"#, 1).await;
+    scene.expect_metric(&settlements("lost"), 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,6 +12,8 @@ pub struct Action<'a> {
     pub operation: Operation<'a>,
     pub patience: Patience,
     pub delivery: Delivery,
+    /// It charges only these of the policies that match. `None` charges all.
+    pub only: Option<&'a [PolicyName]>,
 }
 
 #[derive(Clone, Copy)]
@@ -19,8 +21,8 @@ pub enum Operation<'a> {
     Decide,
     Read(Consistency),
     Reset(&'a ResetScope<'a>),
-    /// It charges only these of the policies that match. `None` charges all.
-    Report(Option<&'a [PolicyName]>),
+    /// A decision that a node never makes by itself, because it must reach the log.
+    Report,
     Attempt(&'a UnmatchedAttempt, AttemptKind),
 }
 
@@ -52,15 +54,15 @@ impl<'a> Action<'a> {
     pub const DECIDE: Self = Self::new(Operation::Decide, Patience::UntilOutage);
 
     pub const fn new(operation: Operation<'a>, patience: Patience) -> Self {
-        Self { operation, patience, delivery: Delivery::Usual }
+        Self { operation, patience, delivery: Delivery::Usual, only: None }
     }
 
     pub const fn for_gateway(operation: Operation<'a>) -> Self {
-        Self { operation, patience: Patience::UntilOutage, delivery: Delivery::Refundable }
+        Self { operation, patience: Patience::UntilOutage, delivery: Delivery::Refundable, only: None }
     }
 
-    pub const fn for_response(operation: Operation<'a>) -> Self {
-        Self { operation, patience: Patience::WholeDeadline, delivery: Delivery::Served }
+    pub const fn for_response(operation: Operation<'a>, only: Option<&'a [PolicyName]>) -> Self {
+        Self { operation, patience: Patience::WholeDeadline, delivery: Delivery::Served, only }
     }
 
     /// Whether it is a decision without options, which a node may make by itself.
@@ -77,7 +79,9 @@ impl<'a> Action<'a> {
 
     pub fn push(self, commands: &mut EncodedCommands, matched: &Matched) {
         match self.operation {
-            Operation::Decide | Operation::Read(_) => commands.push_decide(matched.revision, &matched.charges),
+            Operation::Decide | Operation::Read(_) | Operation::Report => {
+                commands.push_decide(matched.revision, &matched.charges);
+            }
             _ => commands.push(&self.command(matched)),
         }
     }
@@ -86,7 +90,7 @@ impl<'a> Action<'a> {
         let revision = matched.revision;
         let charges = matched.charges.clone();
         match self.operation {
-            Operation::Decide | Operation::Read(_) | Operation::Report(_) => Command::Decide { revision, charges },
+            Operation::Decide | Operation::Read(_) | Operation::Report => Command::Decide { revision, charges },
             Operation::Reset(_) => Command::Reset { revision, charges },
             Operation::Attempt(UnmatchedAttempt { attempt, nonce }, kind) => {
                 let attempt = Box::new(Attempt { revision, charges, ..attempt.clone() });

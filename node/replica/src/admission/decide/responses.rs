@@ -33,13 +33,14 @@ impl<P: Platform> Limiter<P> {
         Ok(self.one(&self.served, "to settle a response", command, P::now() + deadline).await?)
     }
 
-    /// Reserves again for a running response whose reservation has expired.
+    /// Reserves again for a running response whose reservation has expired, from all policies that match or `only` from these.
     ///
     /// # Errors
     /// When it was refused, or there is no decision within `deadline`.
     pub async fn reserve_for_response(
         &self,
         request: &Request,
+        only: Option<&[PolicyName]>,
         reservation: Reservation,
         deadline: Duration,
     ) -> AttemptResult {
@@ -47,7 +48,7 @@ impl<P: Platform> Limiter<P> {
         let Some(attempt) = self.new_attempt(request, options).await? else {
             return Ok(Err(ReservationOutcome::NotYet));
         };
-        let action = Action::for_response(Operation::Attempt(&attempt, AttemptKind::Immediate));
+        let action = Action::for_response(Operation::Attempt(&attempt, AttemptKind::Immediate), only);
         self.attempt_once(request, action, deadline).await
     }
 
@@ -61,7 +62,7 @@ impl<P: Platform> Limiter<P> {
         only: Option<&[PolicyName]>,
         deadline: Duration,
     ) -> Result<Verdict, Unavailable> {
-        let verdict = self.verdict(request, Action::for_response(Operation::Report(only)), deadline).await?;
+        let verdict = self.verdict(request, Action::for_response(Operation::Report, only), deadline).await?;
         if !verdict.is_unmatched() {
             verdict.note(&self.usage, request);
         }

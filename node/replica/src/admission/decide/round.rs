@@ -136,10 +136,11 @@ impl<'a, P: Platform> Round<'a, P> {
 
     /// Turns a match by this round's rules into the charges to send.
     pub fn resolve(&self, action: Action<'_>, matched: &mut Matched) {
-        match action.operation {
-            Operation::Reset(scope) => narrow(&self.rules, matched, |policy| scope.contains(policy)),
-            Operation::Report(Some(only)) => narrow(&self.rules, matched, |policy| only.contains(&policy.name)),
-            _ => {}
+        if let Operation::Reset(scope) = action.operation {
+            narrow(&self.rules, matched, |policy| scope.contains(policy));
+        }
+        if let Some(only) = action.only {
+            narrow(&self.rules, matched, |policy| only.contains(&policy.name));
         }
         self.limiter.resolve(&self.rules, matched, &self.corrections);
     }
