@@ -12,7 +12,10 @@ if [ -z "${RATELIMITER_BIN:-}" ]; then
 fi
 
 echo "== installing the client and its tools"
-[ -x "$folder/venv/bin/pip" ] || python3 -m venv --clear "$folder/venv"
+# An environment keeps the Python that created it.
+if [[ ! -x $folder/venv/bin/pip || $("$folder/venv/bin/python" --version) != "$(python3 --version)" ]]; then
+  python3 -m venv --clear "$folder/venv"
+fi
 "$folder/venv/bin/pip" install --quiet 'client/python[test]'
 
 export PATH=$folder/venv/bin:$PATH PYTHONDONTWRITEBYTECODE=1

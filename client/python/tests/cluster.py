@@ -1,7 +1,5 @@
 """Clusters of real nodes on this machine."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

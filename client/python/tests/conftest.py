@@ -1,7 +1,5 @@
 """The cluster that most tests share. Each test counts by names of its own."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack

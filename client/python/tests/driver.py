@@ -1,7 +1,5 @@
 """Runs the shared cases through `Client` (argument `sync`) or `AsyncClient` (`async`). See tests/clients/README.md."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -12,7 +10,7 @@ from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import asdict
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import quorate
@@ -93,8 +91,8 @@ def adjust_arguments(call: Json) -> Json:
 def list_arguments(call: Json) -> Json:
     return {
         "policy": call["policy"],
-        "ended_after": datetime.fromtimestamp(call["endedAfter"], timezone.utc),
-        "ended_by": datetime.fromtimestamp(call["endedBy"], timezone.utc),
+        "ended_after": datetime.fromtimestamp(call["endedAfter"], UTC),
+        "ended_by": datetime.fromtimestamp(call["endedBy"], UTC),
         "complete": call["complete"],
     }
 
@@ -236,7 +234,7 @@ def of_error(error: BaseException) -> Json:
             return {"kind": "denied", "decision": of_decision(error.decision)}
         case quorate.ClientClosed():
             return {"kind": "closed"}
-        case asyncio.CancelledError() | asyncio.TimeoutError():
+        case asyncio.CancelledError() | TimeoutError():
             return {"kind": "cancelled"}
     return {"kind": "other"}
 
@@ -403,7 +401,7 @@ class Tasks:
         async def check(start: float) -> Sample:
             try:
                 return sample(start, await self.check(call))
-            except (quorate.QuorateError, asyncio.TimeoutError):
+            except quorate.QuorateError, TimeoutError:
                 return sample(start, None)
 
         samples: list[Sample] = []

@@ -1,7 +1,5 @@
 """Lets one test use a `Client` from threads, or an `AsyncClient` from tasks of asyncio or Trio."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack

@@ -1,7 +1,5 @@
 """A server that fails in ways in which a node rarely does."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable

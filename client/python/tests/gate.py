@@ -1,7 +1,5 @@
 """A proxy in front of a node, at which each request waits until the test decides what becomes of it."""
 
-from __future__ import annotations
-
 import json
 import queue
 import select

@@ -1,7 +1,5 @@
 """Files of earlier releases, from the history of this repository."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Accounts, their corrections and their events."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle
@@ -9,7 +7,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 
@@ -99,7 +97,7 @@ def test_mistake_names_its_remedy(admin: Client, team: dict[str, str]) -> None:
     with pytest.raises(ValueError, match="time zone"):
         next(admin.periods("plan", ended_by=datetime(2027, 4, 1)))
     with pytest.raises(ValueError, match="give ended_by"):
-        next(admin.periods("plan", ended_after=datetime.now(timezone.utc), complete=True))
+        next(admin.periods("plan", ended_after=datetime.now(UTC), complete=True))
 
 
 def test_one_iterator_follows_events_and_another_stops_at_the_newest(

@@ -1,7 +1,5 @@
 """Refunds and settlements that are repeated in the background. The shared cases have real outages."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """When `on_unavailable` applies to one check. The shared cases in tests/clients cover the answers to checks."""
 
-from __future__ import annotations
-
 import gc
 
 import httpx

@@ -1,7 +1,5 @@
 """The end of a client and of its connections."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorate import Client, ClientClosed, Settled

@@ -1,7 +1,5 @@
 """The corners of combining, in threads and in tasks. The shared cases in tests/clients cover its answers."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import logging

@@ -1,11 +1,9 @@
 """Costs in checks, reservations and reports."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import astuple
-from datetime import timezone
+from datetime import UTC
 from decimal import Decimal
 from typing import Any
 
@@ -34,7 +32,7 @@ def test_limit_ends_in_utc_and_equals_one_without_the_new_fields(spender: Client
     (limit,) = spender.check(name, domain="calls").limits
     assert limit == Limit("default/calls", "yearly", 10, 9, limit.reset_seconds, limit.reset_at)
     assert limit.reset_at is not None
-    assert limit.reset_at.tzinfo == timezone.utc
+    assert limit.reset_at.tzinfo == UTC
 
 
 def test_costs_add_up_by_unit_and_those_without_a_limit_are_named(spender: Client, name: str) -> None:

@@ -1,7 +1,5 @@
 """What the middlewares count by."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

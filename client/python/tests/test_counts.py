@@ -1,7 +1,5 @@
 """Numbers of hits as programs compute them: a division gives a float, and a database a `Decimal`."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any

@@ -1,7 +1,5 @@
 """Many more calls at the same time than a client has connections."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

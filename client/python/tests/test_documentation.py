@@ -1,7 +1,5 @@
 """Runs every example of the README and the guides, and compares what they print."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import signal

@@ -1,7 +1,5 @@
 """What the client does with nodes that fail after a request has arrived."""
 
-from __future__ import annotations
-
 import inspect
 import multiprocessing
 import socket

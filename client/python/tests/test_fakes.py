@@ -1,7 +1,5 @@
 """The fakes that services test with."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Processes that fork while they use a client."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import socket

@@ -1,7 +1,5 @@
 """A check or report is repeated only while nodes remember its id. The tests have a clock of their own."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Locks against real nodes: exclusion, and holders that notice a loss in time."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

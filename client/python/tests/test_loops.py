@@ -1,7 +1,5 @@
 """One `AsyncClient` in several event loops. A connection that is left open fails these tests with a warning."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import subprocess

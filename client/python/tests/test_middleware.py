@@ -1,7 +1,5 @@
 """The middleware in a FastAPI application, with real nodes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """Host names with many addresses, and the choice of a node."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

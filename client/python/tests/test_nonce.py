@@ -1,13 +1,11 @@
 """The nonce: its rules on a clock that only the steps move, and its headers at a gate."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -26,7 +24,6 @@ from .either_client import Connect, also_in_trio
 from .gate import ADMITTED, DENIED, FAILED_OPEN, Gate
 from .waiting import PATIENCE, clock_at
 
-T = TypeVar("T")
 Answer = Callable[[Send], Event]
 
 URLS = [f"http://127.0.0.1:{port}" for port in (1, 2, 3)]
@@ -60,7 +57,7 @@ class Script:
     def retries(self) -> list[bool]:
         return [send.is_retry for send in self.sent]
 
-    def take(self, steps: Steps[T], *answers: Answer, otherwise: Answer | None = None) -> T:
+    def take[T](self, steps: Steps[T], *answers: Answer, otherwise: Answer | None = None) -> T:
         self.sent, left = [], list(answers)
         event: Event = None
         while True:

@@ -1,7 +1,5 @@
 """The observer, and the warnings about requests without a decision."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest
@@ -66,7 +64,7 @@ def test_callers_deadline_is_observed_and_never_admits(cluster: Cluster) -> None
         async with AsyncClient(cluster.urls, on_unavailable="allow", observer=seen.append) as client:
             check = asyncio.create_task(client.check("a"))
             await asyncio.sleep(0)
-            with pytest.raises(asyncio.TimeoutError):
+            with pytest.raises(TimeoutError):
                 await asyncio.wait_for(check, 0)
 
     seen: list[Observation] = []

@@ -1,7 +1,5 @@
 """Failing open without a wait, with threads, event loops and forks. The shared cases have real outages."""
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """The outage state machine, against the table that all client libraries share."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What the package promises as a whole. `test_documentation.py` also runs the guides of earlier releases."""
 
-from __future__ import annotations
-
 import importlib
 import inspect
 from collections.abc import Iterator

@@ -1,11 +1,9 @@
 """What a list of periods says about itself, and that it can be used as a generator."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing, closing
 from dataclasses import replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -16,7 +14,7 @@ PERIOD = Period(
     client={"team": "search"},
     name="credit",
     unit=None,
-    start=datetime(2027, 3, 1, tzinfo=timezone.utc),
+    start=datetime(2027, 3, 1, tzinfo=UTC),
     end=None,
     limit=100,
     granted=0,

@@ -1,7 +1,5 @@
 """What crosses the border between the processes of a pool."""
 
-from __future__ import annotations
-
 import multiprocessing
 import pickle
 

@@ -1,7 +1,5 @@
 """Reservations against real nodes: what is charged in the end."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

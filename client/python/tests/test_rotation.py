@@ -1,7 +1,5 @@
 """A token and a CA that are replaced while a client runs."""
 
-from __future__ import annotations
-
 import shutil
 import ssl
 import subprocess

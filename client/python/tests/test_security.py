@@ -1,7 +1,5 @@
 """A cluster that needs TLS and tokens."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The applications in `apps`, each in two workers of a real server."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """A paused process, a blocked event loop or a full queue never makes a call fail open."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The attempts of calls that wait for quota, on a clock that only their steps move."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorate import Unavailable

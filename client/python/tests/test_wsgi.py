@@ -1,7 +1,5 @@
 """The middleware for WSGI with real nodes. The standard library checks that it keeps to the protocol."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Any

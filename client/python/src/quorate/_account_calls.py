@@ -1,7 +1,5 @@
 """Requests about accounts and events, and the parsing of their answers. None of them fails open."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime
@@ -168,7 +166,7 @@ def _body(reply: Reply, *other_statuses: int) -> Iterator[dict[str, Any]]:
     body = read(reply, 200, *other_statuses)
     try:
         yield body
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise not_from_a_node(reply) from None
 
 

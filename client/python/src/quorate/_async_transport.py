@@ -1,13 +1,11 @@
 """Takes the steps of `_steps` in an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 import anyio
 import httpx
@@ -26,8 +24,6 @@ from ._step_loop import take_steps
 from ._steps import NO_ANSWER, Failure, Reply, Send, Steps
 from ._timers import CallLater, TrioTimer
 from .errors import ClientClosed
-
-T = TypeVar("T")
 
 
 class AsyncioSignal:
@@ -108,7 +104,7 @@ class AsyncTransport:
         self.held: set[Holding] = set()
         """What `aclose` gives back."""
 
-    async def run(self, steps: Steps[T], call: Call | None = None) -> T:
+    async def run[T](self, steps: Steps[T], call: Call | None = None) -> T:
         """Takes all steps in the calling task."""
         return await take_steps(steps, call, self._queues, self._combiner, self, anyio.sleep)
 

@@ -3,8 +3,6 @@
 Threads repeat them, also for an `AsyncClient`, because its event loop may last for only one request.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

@@ -3,8 +3,6 @@
 A thread that waits for an answer cannot be cancelled, but it wakes when its socket is shut down.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

@@ -1,13 +1,11 @@
 """What surrounds each call of a client: the count of calls in flight, the observer, and the watch for an outage."""
 
-from __future__ import annotations
-
 import inspect
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Literal, TypeVar
+from typing import Literal
 
 from ._check import OnUnavailable, check_choice
 from ._decision import Decision
@@ -19,7 +17,6 @@ from ._steps import Event
 from ._warnings import Warnings
 from .errors import ClientClosed, Denied
 
-T = TypeVar("T")
 Operation = Literal["check", "reserve", "report"]
 
 SHUTDOWN_POLL = 0.01
@@ -116,7 +113,7 @@ class Call:
         elif self._fails_open and not is_answer(event):
             self._outage.suspect()
 
-    def end(self, result: T) -> T:
+    def end[T](self, result: T) -> T:
         """Reports the result, and returns it."""
         if isinstance(result, Decision):
             if result.is_unavailable:

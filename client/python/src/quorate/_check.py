@@ -1,7 +1,5 @@
 """Checks and reports: from what the caller counts to a decision."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The request that carries several checks, and what its answer means for each of them. It does no I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace
@@ -37,7 +35,7 @@ def split(checks: Sequence[Send], answer: Reply | Failure) -> Sequence[Outcome]:
     try:
         responses = json.loads(answer.body)["responses"]
         return [_outcome(check, response, answer) for check, response in zip(checks, responses, strict=True)]
-    except (AttributeError, KeyError, OverflowError, RecursionError, TypeError, ValueError):
+    except AttributeError, KeyError, OverflowError, RecursionError, TypeError, ValueError:
         # Without its body, no check can mistake the answer for its own decision.
         return [replace(answer, body=b"")] * len(checks)
 

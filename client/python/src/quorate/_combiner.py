@@ -6,8 +6,6 @@ A lone check is sent by its caller. A batch is sent by a thread or task of its o
 could be cancelled or interrupted, and the others would lose their answers.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

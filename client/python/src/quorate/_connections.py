@@ -4,19 +4,15 @@ Each connection is a client of httpx. A shared pool of httpx looks at all of its
 and requests, whenever a request begins or ends. With some hundred calls, that takes longer than their timeout.
 """
 
-from __future__ import annotations
-
 import random
 import ssl
 import threading
 import time
 from collections.abc import Callable
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ._nodes import Node
 from .errors import ClientClosed
-
-C = TypeVar("C")
 
 IDLE_MAX = 100
 """Connections that stay open for later calls."""
@@ -36,7 +32,7 @@ class Terms(NamedTuple):
     retire_at: float
 
 
-class Connections(Generic[C]):
+class Connections[C]:
     """Lends each connection to one request at a time. Its owner closes those that it returns. Threads may share it."""
 
     def __init__(self, create: Callable[[ssl.SSLContext], C]) -> None:

@@ -1,7 +1,5 @@
 """What the middlewares count a request by. These functions take an ASGI scope as well as a WSGI environment."""
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import re

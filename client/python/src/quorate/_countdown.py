@@ -4,8 +4,6 @@ An answer may have arrived meanwhile, or the request may not have left yet. Neit
 the call must not fail open.
 """
 
-from __future__ import annotations
-
 import time
 
 TICK_IN_LOOP = 0.1

@@ -1,8 +1,5 @@
 """Numbers of hits, costs, slots and permits. The nodes count in whole numbers, and Python has many types for those."""
 
-from __future__ import annotations
-
-from numbers import Real
 from typing import Any, SupportsInt
 
 HITS_MAX = 1_000_000_000
@@ -12,15 +9,13 @@ COST_MAX = 10**15
 UNITS_MAX = 8
 """The most units in one request."""
 UNIT_BYTES_MAX = 63
-NUMBERS: tuple[type[Any], ...] = (Real, SupportsInt)
-"""A `Decimal` is not `Real`, and a `Fraction` has no `__int__` before Python 3.11."""
 
 
 def whole(value: Any) -> Any:
     """Returns a whole number such as 2.0 or one of NumPy as an `int`, and anything else as it is."""
     try:
-        return int(value) if isinstance(value, NUMBERS) and int(value) == value else value
-    except (ValueError, OverflowError):
+        return int(value) if isinstance(value, SupportsInt) and int(value) == value else value
+    except ValueError, OverflowError:
         return value
 
 
@@ -33,7 +28,7 @@ def check_unit(unit: object) -> str:
 
 def check_used(hits: object, name: str = "hits") -> int:
     """Returns what was used, or raises. A node would refuse it only when it is too late to correct it."""
-    if not isinstance(hits, NUMBERS):
+    if not isinstance(hits, SupportsInt):
         raise TypeError(f"{name}: {hits!r} is not a number; use a whole number, such as 2")
     number = whole(hits)
     if not isinstance(number, int):

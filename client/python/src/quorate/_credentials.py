@@ -1,7 +1,5 @@
 """The token and the trusted CAs, which can be replaced while a client runs."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

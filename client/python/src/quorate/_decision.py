@@ -1,7 +1,5 @@
 """The decision about a request. It imports nothing of this package, so both `errors` and `answers` can use it."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

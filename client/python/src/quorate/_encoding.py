@@ -1,7 +1,5 @@
 """How bodies and durations are written for the nodes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

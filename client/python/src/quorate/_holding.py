@@ -1,7 +1,5 @@
 """What locks and reservations have in common: they begin, are kept while a block runs, and end."""
 
-from __future__ import annotations
-
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Mapping

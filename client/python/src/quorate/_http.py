@@ -1,7 +1,5 @@
 """Requests and answers as httpx has them. Both transports and the probes use it."""
 
-from __future__ import annotations
-
 import math
 import ssl
 import time

@@ -1,7 +1,5 @@
 """What the shared code needs from threads or from an event loop. Each transport provides it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager
 from contextvars import Context

@@ -1,7 +1,5 @@
 """Locks with fencing tokens, and semaphores."""
 
-from __future__ import annotations
-
 import math
 import os
 import socket
@@ -157,7 +155,7 @@ class Lock(Holding):
             return False
         try:
             self._token = int(body["token"])
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise not_from_a_node(reply) from None
         self._extend(reply, body)
         return True

@@ -1,7 +1,5 @@
 """Gives each event loop a transport of its own, because a connection works only in the loop that opened it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncGenerator
@@ -71,7 +69,7 @@ class Guard:
             await anext(guards[loop]._generator)
         guards[loop]._transports.add(transport)
 
-    async def _drain_at_the_end(self, loop: Loop) -> AsyncGenerator[None, None]:
+    async def _drain_at_the_end(self, loop: Loop) -> AsyncGenerator[None]:
         process = os.getpid()
         try:
             yield

@@ -1,7 +1,5 @@
 """Warnings about amounts that were not charged as the caller meant."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from ._decision import Decision

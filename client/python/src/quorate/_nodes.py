@@ -1,7 +1,5 @@
 """Which addresses the URLs have, and which of them to ask next. It opens no connections."""
 
-from __future__ import annotations
-
 import math
 import os
 import random
@@ -250,7 +248,7 @@ class Nodes:
     def _nodes_of(self, url: str) -> list[Node]:
         try:
             families = resolve(url)
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             # The nodes may work although the name server does not.
             return list(dict.fromkeys(node for node in self._nodes if node.url == url))
         addresses = set(families)

@@ -4,8 +4,6 @@ It is a cluster time in milliseconds that a node gave out, or 0 for none. Nodes 
 in the minute after its nonce. Otherwise they change nothing, and refuse it with a current nonce.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -51,6 +49,6 @@ def nonce_in_refusal(status: int, body: bytes) -> int | None:
     try:
         error = json.loads(body)
         code, nonce = error["code"], error["nonce"]
-    except (KeyError, RecursionError, TypeError, ValueError):
+    except KeyError, RecursionError, TypeError, ValueError:
         return None
     return nonce if code == STALE_NONCE and type(nonce) is int and 0 <= nonce < NONCE_END else None

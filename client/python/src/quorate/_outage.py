@@ -3,8 +3,6 @@
 It gives an `OutageState` its clock, timer and probes.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -3,8 +3,6 @@
 All four client libraries have this machine. `tests/clients/outage_states.json` specifies it.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """How one call waits: as long as its steps say, or, if it fails open, only until an outage is known."""
 
-from __future__ import annotations
-
 import contextvars
 import math
 import threading

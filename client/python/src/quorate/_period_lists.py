@@ -1,7 +1,5 @@
 """Lists of periods, which are read page by page. They are generators that also say whether they are complete."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from dataclasses import dataclass
 from typing import Any
@@ -50,14 +48,14 @@ def _with_new_reasons(known: tuple[str, ...], sentences: tuple[str, ...]) -> tup
     return (*known, *(sentence for sentence in sentences if sentence.partition(":")[0] not in reasons))
 
 
-class Periods(Completeness, Generator[Period, None, None]):
+class Periods(Completeness, Generator[Period]):
     """What `Client.periods` returns. Read `is_complete`, `pending` and `lost` after the loop."""
 
     def __init__(self, read_page: Callable[[str | None], Page]) -> None:
         super().__init__()
         self._periods = self._read(read_page)
 
-    def _read(self, read_page: Callable[[str | None], Page]) -> Generator[Period, None, None]:
+    def _read(self, read_page: Callable[[str | None], Page]) -> Generator[Period]:
         cursor = None
         while True:
             page = read_page(cursor)
@@ -75,14 +73,14 @@ class Periods(Completeness, Generator[Period, None, None]):
         return self._periods.throw(*error)
 
 
-class AsyncPeriods(Completeness, AsyncGenerator[Period, None]):
+class AsyncPeriods(Completeness, AsyncGenerator[Period]):
     """What `AsyncClient.periods` returns. Read `is_complete`, `pending` and `lost` after the loop."""
 
     def __init__(self, read_page: Callable[[str | None], Awaitable[Page]]) -> None:
         super().__init__()
         self._periods = self._read(read_page)
 
-    async def _read(self, read_page: Callable[[str | None], Awaitable[Page]]) -> AsyncGenerator[Period, None]:
+    async def _read(self, read_page: Callable[[str | None], Awaitable[Page]]) -> AsyncGenerator[Period]:
         cursor = None
         while True:
             page = await read_page(cursor)

@@ -4,8 +4,6 @@ Each has its own thread and connection, also for an `AsyncClient`. An event loop
 request, and no probe must wait behind checks.
 """
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

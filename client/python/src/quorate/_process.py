@@ -1,15 +1,10 @@
 """What a fork must not share with its child, what it must, and threads in the background."""
 
-from __future__ import annotations
-
 import contextvars
 import mmap
 import os
 import threading
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
 def start_thread(name: str, work: Callable[[], object], context: contextvars.Context | None = None) -> None:
@@ -21,7 +16,7 @@ def start_thread(name: str, work: Callable[[], object], context: contextvars.Con
     threading.Thread(target=run, args=[work], name=name, daemon=True).start()
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """A value of which each process gets its own, when it first needs it. Threads may share it.
 
     It asks for the process id each time, because servers that fork in C do not run the hooks of Python.

@@ -1,7 +1,5 @@
 """Queues in which the calls of a client wait, so that thousands of them need few connections. It does no I/O."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import OrderedDict

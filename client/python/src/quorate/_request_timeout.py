@@ -3,8 +3,6 @@
 Those of httpx go by the clock. After the loop was blocked, they would discard an answer that arrived long ago.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager

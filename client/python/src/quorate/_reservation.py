@@ -1,7 +1,5 @@
 """Reservations: quota that is charged first and settled when the real cost is known."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
@@ -211,7 +209,7 @@ class Reservation(Holding):
                 self._settled = read_settled(body)
                 self._settled_costs = {unit: read_settled(cost) for unit, cost in body.get("costs", {}).items()}
                 self._unused_costs = tuple(body.get("unusedCosts", ()))
-            except (AttributeError, KeyError, TypeError, ValueError):
+            except AttributeError, KeyError, TypeError, ValueError:
                 raise not_from_a_node(reply) from None
             warn_of_unused_costs(self._warnings, self._unused_costs)
         except RequestRejected as error:

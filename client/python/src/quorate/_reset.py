@@ -1,7 +1,5 @@
 """Resets the counters that one policy has for a client."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 
@@ -35,7 +33,7 @@ def reset(nodes: Nodes, body: dict[str, Any], timeout: float) -> Steps[Reset]:
     answer = read(reply, 200)
     try:
         return Reset(reset=_names(answer["reset"]), skipped=_names(answer.get("skipped", [])))
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         raise not_from_a_node(reply) from None
 
 

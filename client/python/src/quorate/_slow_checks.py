@@ -4,8 +4,6 @@ A node without a quorum keeps such a check waiting for 3 s, and answers one whos
 client does not know the policies, so it goes by the latest check with the same domain and keys.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Mapping

@@ -1,11 +1,8 @@
 """The loop that takes the steps of `_steps`, for threads and for event loops. The transports do its I/O."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from ._calls import Call
 from ._combiner import Combiner
@@ -15,8 +12,6 @@ from ._patience import Patience
 from ._queues import SLEEP_MAX, Places, Queues
 from ._steps import Event, Failure, Line, Pause, Send, Steps, Turn
 from .errors import ClientClosed
-
-T = TypeVar("T")
 
 LATE_SHARE = 0.15
 """A call that wakes too late by this share of its patience shows that the process or its event loop has stalled."""
@@ -28,7 +23,7 @@ BUSY = Failure("this client is too busy; make fewer calls at the same time", may
 RELEASED = Failure("no node has decided for several seconds; check the URLs and the nodes", may_have_arrived=False)
 
 
-async def take_steps(
+async def take_steps[T](
     steps: Steps[T],
     call: Call | None,
     queues: Queues,

@@ -4,8 +4,6 @@ The logic is written once, in generators that do no I/O. They yield what to send
 answer. `_step_loop` takes the steps: with `_transport` in threads, and with `_async_transport` in an event loop.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -13,14 +11,12 @@ import sys
 import time
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from ._encoding import duration, encode
 from ._nodes import ATTEMPTS_MIN, Node, Nodes
 from ._nonce import STALE_NONCE, LatestNonce, nonce_in_refusal
 from .errors import Overloaded, Unavailable, Unencodable
-
-T = TypeVar("T")
 
 RETRY_PAUSE = 0.2
 """Seconds between two rounds through all nodes."""
@@ -231,7 +227,7 @@ class Reply:
     def _field(self, name: str) -> object:
         try:
             return json.loads(self.body)[name]
-        except (KeyError, RecursionError, TypeError, ValueError):
+        except KeyError, RecursionError, TypeError, ValueError:
             return None
 
 
@@ -332,7 +328,7 @@ class Attempts:
 
 
 Event = Reply | Failure | HandedBack | Served | None
-Steps = Generator[Send | Pause | Turn | Line, Event, T]
+type Steps[T] = Generator[Send | Pause | Turn | Line, Event, T]
 
 
 def turn(purpose: Purpose, timeout: float) -> Steps[float]:

@@ -1,7 +1,5 @@
 """Callbacks after a delay, in asyncio and in Trio."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

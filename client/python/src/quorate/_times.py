@@ -1,8 +1,6 @@
 """Times as the nodes read them."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 
 def rfc_3339(name: str, time: datetime) -> str:
@@ -10,4 +8,4 @@ def rfc_3339(name: str, time: datetime) -> str:
     if not isinstance(time, datetime) or time.utcoffset() is None:
         raise ValueError(f"{name}: {time!r} is not a datetime with a time zone; give one with tzinfo=timezone.utc")
     # Periods end at whole seconds, so rounding down selects the same ones.
-    return time.astimezone(timezone.utc).isoformat(timespec="seconds")
+    return time.astimezone(UTC).isoformat(timespec="seconds")

@@ -1,13 +1,10 @@
 """Takes the steps of `_steps` in threads."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Coroutine
 from contextlib import nullcontext
 from contextvars import Context
-from typing import TypeVar
 
 from ._blocking_connection import BlockingConnection
 from ._calls import Call
@@ -22,8 +19,6 @@ from ._process import start_thread
 from ._queues import Places, Queues
 from ._step_loop import take_steps
 from ._steps import NO_ANSWER, Failure, Reply, Send, Steps
-
-T = TypeVar("T")
 
 
 class ThreadSignal:
@@ -60,7 +55,7 @@ class SyncTransport:
         self.held: set[Holding] = set()
         """What `close` gives back."""
 
-    def run(self, steps: Steps[T], call: Call | None = None, pause: Callable[[float], None] = time.sleep) -> T:
+    def run[T](self, steps: Steps[T], call: Call | None = None, pause: Callable[[float], None] = time.sleep) -> T:
         """Takes all steps in the calling thread."""
 
         async def block(seconds: float) -> None:
@@ -117,7 +112,7 @@ class SyncTransport:
             connection.close()
 
 
-def _complete(coroutine: Coroutine[None, None, T]) -> T:
+def _complete[T](coroutine: Coroutine[None, None, T]) -> T:
     """Runs a coroutine that blocks the thread and never suspends, so that the first `send` runs all of it."""
     try:
         coroutine.send(None)

@@ -1,7 +1,5 @@
 """What becomes of a request to a web application. Both middlewares use it, so they answer alike."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Checks and reservations that wait for quota: at the leader, and in rounds, as a node waits for a minute at most."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Warnings about trouble that repeats with each request."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

@@ -4,8 +4,6 @@ Fields that were added after release 0.4 have defaults and are not compared, so 
 them still equals one from a node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

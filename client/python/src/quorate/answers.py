@@ -1,7 +1,5 @@
 """What the nodes answer, and the parsing of it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -34,7 +32,7 @@ def read(reply: Reply, *statuses: int) -> dict[str, Any]:
     """
     try:
         body = json.loads(reply.body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         body = None
     if reply.status not in statuses:
         error = body.get("error") if isinstance(body, dict) else None
@@ -86,7 +84,7 @@ def read_decision(reply: Reply, hits: int) -> tuple[Decision, dict[str, Any]]:
             blocked_seconds=max((limit.blocked_seconds for limit in limits if limit.blocked_seconds), default=None),
             is_unmatched=body.get("unmatched") is True,
         )
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise not_from_a_node(reply) from None
     return decision, body
 
@@ -111,13 +109,12 @@ def read_settled(body: Mapping[str, Any]) -> Settled:
 
 def read_date(text: object) -> datetime:
     """Reads RFC 3339."""
-    # Python 3.10 does not read the suffix Z.
-    return datetime.fromisoformat(str(text).replace("Z", "+00:00"))
+    return datetime.fromisoformat(str(text))
 
 
 def read_seconds(reply: Reply, body: Mapping[str, Any]) -> float:
     """Returns for how long a lock or reservation lasts, from the moment at which the request was sent."""
     try:
         return float(body["expiresInSeconds"])
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise not_from_a_node(reply) from None

@@ -1,7 +1,5 @@
 """Middleware that limits the requests to a web application, for FastAPI, Starlette and every other ASGI framework."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 

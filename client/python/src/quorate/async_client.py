@@ -1,7 +1,5 @@
 """The client for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import ssl
@@ -11,7 +9,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import Context
 from datetime import datetime
 from types import TracebackType
-from typing import TypeVar
+from typing import Self, TypeVar
 
 import anyio
 
@@ -36,7 +34,7 @@ from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
 
-C = TypeVar("C", bound="AsyncClient")
+# As type parameters they would vanish from this public module, where programs can import them.
 H = TypeVar("H", bound=Holding)
 T = TypeVar("T")
 
@@ -274,7 +272,7 @@ class AsyncClient:
     def _is_busy(self) -> bool:
         return bool(self._calls.in_flight.get()) or self._backlog.get().is_busy
 
-    async def __aenter__(self: C) -> C:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(

@@ -1,7 +1,5 @@
 """The synchronous client."""
 
-from __future__ import annotations
-
 import os
 import ssl
 import threading
@@ -10,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from datetime import datetime
 from types import TracebackType
-from typing import TypeVar
+from typing import Self, TypeVar
 
 from ._account_calls import AccountCalls, Keys, period_query
 from ._backlog import Backlog
@@ -33,7 +31,7 @@ from .accounts import Account, Adjusted, EventBatch
 from .answers import Decision
 from .errors import QuorateError
 
-C = TypeVar("C", bound="Client")
+# As type parameters they would vanish from this public module, where programs can import them.
 H = TypeVar("H", bound=Holding)
 T = TypeVar("T")
 
@@ -415,7 +413,7 @@ class Client:
     def _is_busy(self) -> bool:
         return bool(self._calls.in_flight.get()) or self._backlog.get().is_busy
 
-    def __enter__(self: C) -> C:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:

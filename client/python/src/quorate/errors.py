@@ -1,7 +1,5 @@
 """What the methods of the clients raise."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ._decision import Decision, Limit, quotas

@@ -1,7 +1,5 @@
 """Fake clients for the tests of a service. They need no node and know no policies: the test chooses the decisions."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager

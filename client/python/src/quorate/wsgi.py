@@ -1,7 +1,5 @@
 """Middleware that limits the requests to a web application, for Flask, Django and every other WSGI framework."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from http import HTTPStatus
 from typing import Any

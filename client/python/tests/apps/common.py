@@ -1,7 +1,5 @@
 """What the applications for real servers share. As in most services, the client is created by the import."""
 
-from __future__ import annotations
-
 import os
 
 import quorate
