@@ -32,14 +32,14 @@ class Message:
     body: bytes
 
     @staticmethod
-    async def read(stream: asyncio.StreamReader) -> "Message":
+    async def read(stream: asyncio.StreamReader) -> Message:
         head = await stream.readuntil(b"\r\n\r\n")
         lines = (line.partition(":") for line in head.decode().splitlines()[1:])
         headers = {name.lower(): value.strip() for name, _, value in lines}
         assert "transfer-encoding" not in headers, f"the relay needs a content-length: {head!r}"
         return Message(head, headers, await stream.readexactly(int(headers.get("content-length", 0))))
 
-    def with_code(self, code: Any) -> "Message":
+    def with_code(self, code: Any) -> Message:
         """Returns this message with another `code` in each of its errors."""
         body = re.sub(rb'"code":"\w+"', lambda _: b'"code":' + json.dumps(code).encode(), self.body)
         return Message(re.sub(rb"(?i)(?<=content-length: )\d+", b"%d" % len(body), self.head), self.headers, body)

@@ -7,8 +7,6 @@ Writes `data/`, `answers.jsonl` and, from 0.3 on, `state.backup` to the director
 the program's version.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

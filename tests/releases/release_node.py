@@ -1,7 +1,5 @@
 """Runs a node of a release at a chosen date, and sends requests to it."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket
@@ -11,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -22,7 +20,7 @@ REDIS_PORT_OFFSET = 400
 TIMEOUT_SECONDS = 60
 YEAR = "8760h"
 # What the wall clock of a node shows at each start, here and in released_data.rs. No period ends in the next hours.
-DATE = datetime(2026, 6, 10, 10, tzinfo=timezone.utc)
+DATE = datetime(2026, 6, 10, 10, tzinfo=UTC)
 LATER_DATE = DATE + timedelta(days=10)
 
 

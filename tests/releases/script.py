@@ -1,7 +1,5 @@
 """The requests whose answers are recorded, and functions that build requests."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Writes the kinds of state that releases 0.1.0 to 0.3.0 added."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any

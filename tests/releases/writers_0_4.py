@@ -1,7 +1,5 @@
 """Writes the kinds of state that release 0.4.0 added."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 from datetime import timedelta

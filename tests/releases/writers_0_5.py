@@ -1,7 +1,5 @@
 """Writes the kinds of state that release 0.5.0 added."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
