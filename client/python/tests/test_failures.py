@@ -69,6 +69,7 @@ def test_frozen_node_leaves_time_for_the_others(own_cluster: Cluster, name: str)
             assert client.check(name, domain="test", exactly_once=True)
 
 
+@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
 def test_process_after_a_fork_uses_connections_of_its_own(cluster: Cluster, name: str) -> None:
     # With more nodes, the processes might ask different ones.
     client = Client(cluster.urls[0], timeout=10)

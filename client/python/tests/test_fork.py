@@ -19,6 +19,9 @@ from quorate._steps import now
 from .cluster import Cluster
 from .waiting import PATIENCE, eventually
 
+# Python warns of every fork next to threads, and the client must work after one.
+pytestmark = pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
+
 FORK = multiprocessing.get_context("fork")
 PRELUDE = """
 import asyncio, os, sys, quorate

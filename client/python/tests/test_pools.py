@@ -44,7 +44,8 @@ def reserve(urls: list[str], name: str, hits: int) -> Decision:
         return budget.decision
 
 
-@pytest.mark.parametrize("method", ["fork", "spawn"])
+@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
+@pytest.mark.parametrize("method", ["fork", "forkserver", "spawn"])
 def test_denial_in_a_pool_reaches_the_parent(cluster: Cluster, name: str, method: str) -> None:
     with multiprocessing.get_context(method).Pool(1) as pool:
         assert pool.apply_async(reserve, (cluster.urls, name, 700)).get(PATIENCE).remaining == 300
