@@ -131,12 +131,12 @@ func sharedLibraries(program string) ([]string, error) {
 		return nil, fmt.Errorf("ldd %s: %w", program, err)
 	}
 	var libraries []string
-	for _, line := range strings.Split(string(listed), "\n") {
+	for line := range strings.SplitSeq(string(listed), "\n") {
 		if strings.Contains(line, "not found") {
 			return nil, fmt.Errorf("%s needs a library that is not installed: %s", program, strings.TrimSpace(line))
 		}
 		// "libc.so.6 => /lib/…/libc.so.6 (0x…)", or the linker: "/lib64/ld-linux-x86-64.so.2 (0x…)".
-		for _, field := range strings.Fields(line) {
+		for field := range strings.FieldsSeq(line) {
 			if strings.HasPrefix(field, "/") {
 				libraries = append(libraries, field)
 			}

@@ -35,6 +35,8 @@ test_released_programs() {
   git archive "$(<"tests/releases/$version/commit")" client/go/{README.md,integration,internal} docs/guides/go.md |
     tar -x -C "$released"
   cp -r client/go/{go.mod,*.go,quoratetest} "$released/client/go"
+  # Their modules name an older Go than this library. This flag lets Go raise it, as `go get` does for a user.
+  local -x GOFLAGS="$GOFLAGS -mod=mod"
   go vet -C "$released/client/go" ./internal/driver
   go test -C "$released/client/go/integration" -count=1 ./... "$@"
 }

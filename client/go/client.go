@@ -86,7 +86,7 @@ func NewWithOptions(config Config, options Options) (*Client, error) {
 }
 
 // WithErrorCodes returns a client whose errors carry the node's code for [ErrorCode]. They may be
-// wrapped, so inspect them with errors.As, not with a type assertion. Both clients share their
+// wrapped, so inspect them with errors.AsType, not with a type assertion. Both clients share their
 // connections, and closing one closes both.
 func (c *Client) WithErrorCodes() *Client {
 	return &Client{clientState: c.clientState, hasErrorCodes: true}

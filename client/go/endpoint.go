@@ -135,7 +135,7 @@ func (e *endpoint) dialTLS(ctx context.Context, network, address string) (net.Co
 	secure := tls.Client(plain, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		plain.Close()
-		if errors.As(err, new(*tls.CertificateVerificationError)) {
+		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			e.credentials.warnings.warn(untrustedNode, slog.Any("error", err), slog.String("node", address))
 		}
 		return nil, err

@@ -37,8 +37,7 @@ func invalid(format string, args ...any) error {
 // code does, or no node sent one, as those before 0.5 never do. Newer nodes may send codes that you
 // do not know.
 func ErrorCode(err error) string {
-	var coded *codedError
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[*codedError](err); ok {
 		return coded.code
 	}
 	return ""
@@ -84,8 +83,8 @@ func asUnavailable(err error) *UnavailableError {
 }
 
 // asRefused returns the [*RefusedError] in err, or nil.
-func asRefused(err error) (refused *RefusedError) {
-	errors.As(err, &refused)
+func asRefused(err error) *RefusedError {
+	refused, _ := errors.AsType[*RefusedError](err)
 	return refused
 }
 

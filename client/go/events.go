@@ -119,10 +119,10 @@ func (c *Client) readEvents(ctx context.Context, namespace, cursor string, wait 
 		if json.Unmarshal(e.Data, &data) != nil {
 			return DetailedEventBatch{}, &UnavailableError{Err: errUnreadable}
 		}
-		batch.Events = append(batch.Events, DetailedEvent{Overdrawn: data.Overdrawn, CutOff: data.CutOff, Event: Event{
+		batch.Events = append(batch.Events, DetailedEvent{
 			ID: e.ID, Time: e.Time, Policy: data.Policy, Threshold: data.Threshold, Period: data.period().Period,
-			Denied: data.Denied,
-		}})
+			Denied: data.Denied, Overdrawn: data.Overdrawn, CutOff: data.CutOff,
+		})
 	}
 	return batch, nil
 }

@@ -108,8 +108,7 @@ func TestCheckDoesNotQueueBehindReportsAndReservations(t *testing.T) {
 	fake := startFakeNode(t)
 	c := newClient(t, Config{Timeout: time.Hour}, fake.url)
 	c.nodes.endpoints[0].pools.Load().lanes[checkLane].MaxConnsPerHost = 1
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	ctx := t.Context()
 	go c.Report(ctx, Request{Hits: 1})
 	expectPath(t, fake, reportPath)
 	go c.Reserve(ctx, Request{ID: "own"}, ReserveOptions{})

@@ -246,8 +246,8 @@ func wantNoError(t *testing.T, results ...<-chan error) {
 
 func wantUnavailable(t *testing.T, err, cause error, mayHaveHappened bool) {
 	t.Helper()
-	var unavailable *UnavailableError
-	if !errors.As(err, &unavailable) || unavailable.MayHaveHappened != mayHaveHappened || cause != nil && !errors.Is(err, cause) {
+	unavailable, ok := errors.AsType[*UnavailableError](err)
+	if !ok || unavailable.MayHaveHappened != mayHaveHappened || cause != nil && !errors.Is(err, cause) {
 		t.Errorf("got %#v (%v), want one of %v with MayHaveHappened %v", err, err, cause, mayHaveHappened)
 	}
 }

@@ -1,4 +1,3 @@
 module example.com/quorate.git/client/go
 
-// The first release with range over functions, which Client.Events needs.
-go 1.23
+go 1.27

@@ -142,8 +142,7 @@ func TestRefusedConnectionAndLongPollDoNotMakeANodeOverdue(t *testing.T) {
 	makeOverdue(closed, 0)
 	closed.askHealth()
 	c.nodes.leader = polled
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	ctx := t.Context()
 	go c.readEvents(ctx, "shop", "", eventsWait)
 	receive(t, fake.requests)
 	if later := time.Now().Add(time.Hour); closed.isOverdue(later) || polled.isOverdue(later) {

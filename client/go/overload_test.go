@@ -122,12 +122,10 @@ func TestCallsThatWaitForAProcessorCountAsFlood(t *testing.T) {
 		var calls sync.WaitGroup
 		start := time.Now()
 		for range 2 * floodAbove {
-			calls.Add(1)
-			go func() {
-				defer calls.Done()
+			calls.Go(func() {
 				f.begin()
 				f.end()
-			}()
+			})
 		}
 		f.lookForBacklog()
 		calls.Wait()
@@ -186,8 +184,7 @@ func TestStalledSingleChecksDoNotFillTheLaneOfOthers(t *testing.T) {
 	fake := startFakeNode(t)
 	c := newClient(t, Config{DisableCombining: true, Timeout: time.Hour}, fake.url)
 	c.nodes.endpoints[0].pools.Load().lanes[checkLane].MaxConnsPerHost = stalledMax + 1
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	ctx := t.Context()
 	for range stalledMax + 1 {
 		startCheck(ctx, c, "closed")
 		expectPath(t, fake, checkPath)

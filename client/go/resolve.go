@@ -23,11 +23,7 @@ func (ns *nodes) resolveIfOlder(age time.Duration, now time.Time) {
 	ns.resolvedAt = now
 	var lookups sync.WaitGroup
 	for _, e := range ns.endpoints {
-		lookups.Add(1)
-		go func() {
-			defer lookups.Done()
-			ns.update(e, e.resolve())
-		}()
+		lookups.Go(func() { ns.update(e, e.resolve()) })
 	}
 	go func() {
 		lookups.Wait()

@@ -107,8 +107,7 @@ func TestAdjustmentGrantsAndCorrectsOnce(t *testing.T) {
 			t.Errorf("got %+v with %+v after %+v", got, got.Period, got.Before)
 		}
 	}
-	used := int64(4)
-	if got := must(admin.Adjust(ctx, "default/plan", quorate.Adjustment{ID: "2", Customer: team, Name: "credit", Used: &used})); got.Period.Remaining() != 11 {
+	if got := must(admin.Adjust(ctx, "default/plan", quorate.Adjustment{ID: "2", Customer: team, Name: "credit", Used: new(int64(4))})); got.Period.Remaining() != 11 {
 		t.Errorf("got %+v", got.Period)
 	}
 }

@@ -70,7 +70,7 @@ func TestExamplesPrintWhatThePagesShow(t *testing.T) {
 				}
 			}
 			const module = "example.com/quorate.git/client/go"
-			writeFile(t, dir, "go.mod", fmt.Sprintf("module page\ngo 1.23\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, must(filepath.Abs(".."))))
+			writeFile(t, dir, "go.mod", fmt.Sprintf("module page\ngo 1.27\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, must(filepath.Abs(".."))))
 			writeFile(t, dir, "main.go", fmt.Sprintf(frame, code))
 			if got := run("go", "run", "."); got != want+route {
 				t.Errorf("got\n%s\nwant\n%s", got, want+route)

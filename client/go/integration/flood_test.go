@@ -42,15 +42,13 @@ func TestFloodDoesNotLiftItsLimit(t *testing.T) {
 			var checks, inFlight sync.WaitGroup
 			inFlight.Add(floodSize)
 			for range floodSize {
-				checks.Add(1)
-				go func() {
-					defer checks.Done()
+				checks.Go(func() {
 					ctx := gathering{context.Background(), sync.OnceFunc(inFlight.Done), &inFlight}
 					// These hits are more than the limit ever allows.
 					if decision, _ := client.Check(ctx, quorate.Request{Domain: "flood", Hits: 2}); decision.Admitted {
 						admitted.Add(1)
 					}
-				}()
+				})
 			}
 			checks.Wait()
 			if admitted.Load() != 0 {

@@ -70,16 +70,14 @@ func startLoad(t *testing.T, client *quorate.Client) (stop func()) {
 	var isStopped atomic.Bool
 	var running sync.WaitGroup
 	for range 4 {
-		running.Add(1)
-		go func() {
-			defer running.Done()
+		running.Go(func() {
 			for ; !isStopped.Load(); time.Sleep(20 * time.Millisecond) {
 				if decision, err := client.Check(context.Background(), quorate.Request{}); !decision.Admitted {
 					t.Errorf("got %+v, %v", decision, err)
 					return
 				}
 			}
-		}()
+		})
 	}
 	return func() {
 		isStopped.Store(true)

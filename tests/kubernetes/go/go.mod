@@ -1,4 +1,4 @@
 // The program of pause containers, and a backend for routes.
 module quorate/tests/kubernetes
 
-go 1.26.0
+go 1.27

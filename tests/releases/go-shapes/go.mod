@@ -1,3 +1,3 @@
 module go-shapes
 
-go 1.23
+go 1.27

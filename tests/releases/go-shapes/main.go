@@ -20,17 +20,17 @@ import (
 func members(t types.Type) (names []string, isClosed bool) {
 	switch t := t.Underlying().(type) {
 	case *types.Interface:
-		for i := range t.NumMethods() {
-			names = append(names, t.Method(i).Name())
+		for method := range t.Methods() {
+			names = append(names, method.Name())
 		}
 		return names, true
 	case *types.Struct:
-		for i := range t.NumFields() {
+		for field := range t.Fields() {
 			// No other package can write an unkeyed literal of such a struct.
-			if !t.Field(i).Exported() {
+			if !field.Exported() {
 				return nil, false
 			}
-			names = append(names, t.Field(i).Name())
+			names = append(names, field.Name())
 		}
 		return names, true
 	}

@@ -86,8 +86,7 @@ func quotaMetadata(decision quorate.Decision) metadata.MD {
 
 // statusOf does not pass on the error's text, which names the nodes. Log it with Options.Observe.
 func statusOf(ctx context.Context, err error) error {
-	var refused *quorate.RefusedError
-	isRefused := errors.As(err, &refused)
+	refused, isRefused := errors.AsType[*quorate.RefusedError](err)
 	switch {
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()

@@ -18,13 +18,11 @@ func load(ctx context.Context, client *quorate.Client, c call) []sample {
 	var running sync.WaitGroup
 	for i := range samples {
 		time.Sleep(time.Until(begin.Add(time.Duration(i) * interval)))
-		running.Add(1)
-		go func() {
-			defer running.Done()
+		running.Go(func() {
 			start := time.Now()
 			decision, err := check(ctx, client, c)
 			samples[i] = sample{float64(start.UnixMicro()) / 1000, time.Since(start).Seconds() * 1000, outcome(decision, err)}
-		}()
+		})
 	}
 	running.Wait()
 	return samples

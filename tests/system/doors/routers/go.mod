@@ -1,3 +1,3 @@
 module quorate/tests/routers
 
-go 1.26.0
+go 1.27

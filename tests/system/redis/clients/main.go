@@ -37,8 +37,7 @@ func main() {
 	added, expires = transaction.Incr(ctx, key), transaction.ExpireNX(ctx, key, time.Hour)
 	must(transaction.Exec(ctx))
 	fmt.Println(added.Val(), expires.Val())
-	var refusal redis.Error
-	if errors.As(client.Eval(ctx, "return 1", nil).Err(), &refusal) {
+	if _, isRefused := errors.AsType[redis.Error](client.Eval(ctx, "return 1", nil).Err()); isRefused {
 		fmt.Println("refused")
 	}
 	values := must(client.MGet(ctx, key, "missing").Result())
