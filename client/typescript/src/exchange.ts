@@ -54,7 +54,7 @@ export class Exchange {
   #onSocket(socket: Socket): void {
     if (this.#message.lane === "background") socket.unref();
     if (socket.connecting) this.#awaitConnection(socket);
-    // The agent hands out an idle connection that the node has just closed. Another one can safely be tried.
+    // The agent may hand out an idle connection that the node has just closed. Another one can safely be tried.
     else if (socket.readableEnded) this.#fail("rejected", "the node has closed the connection");
     else this.#write(socket);
   }

@@ -160,7 +160,15 @@ test("check is not lost on a connection that the node has just closed", async (t
   subscribe("net.client.socket", onSocket);
   t.after(() => unsubscribe("net.client.socket", onSocket));
   await client.check("a");
-  const check = new Promise((resolve) => sockets[0].once("end", () => resolve(client.check("b"))));
+  const check = new Promise((resolve) => {
+    let checking;
+    const send = () => {
+      checking ??= client.check("b");
+      resolve(checking);
+    };
+    // Some releases of Node.js 26 destroy an idle socket without "end". At both events, the agent still has it.
+    sockets[0].once("end", send).prependOnceListener("close", send);
+  });
   node.requests[0].socket.end();
   assert.ok((await check).admitted);
 });
