@@ -19,8 +19,7 @@ export class Caller {
   readonly #runningBySignal = new Map<AbortSignal, Set<Call>>();
   #state: "open" | "draining" | "closed" = "open";
   /** Set once `shutdown` has begun. */
-  #shutdown: Promise<void> | undefined;
-  #onClosed: (() => void) | undefined;
+  #shutdown: PromiseWithResolvers<void> | undefined;
 
   constructor(urls: readonly string[], options: ClientOptions, warnings: Warnings) {
     const { timeoutMs = 5000, combine = true, preferLeader = true } = options;
@@ -67,7 +66,7 @@ export class Caller {
     this.#cluster.outage.close();
     for (const call of this.#running) call.close();
     this.#cluster.nodes.close();
-    this.#onClosed?.();
+    this.#shutdown?.resolve();
   }
 
   /** Refuses new calls except upkeep, and closes when none is running or the time is up. */
@@ -75,13 +74,11 @@ export class Caller {
     const boundMs = this.#timeoutMs(timeoutMs);
     if (this.#state === "closed") return;
     this.#state = "draining";
-    this.#shutdown ??= new Promise((resolve) => {
-      this.#onClosed = resolve;
-    });
+    this.#shutdown ??= Promise.withResolvers();
     for (const call of this.#running) if (call.spec.purpose === "poll") call.close();
     this.#closeIfIdle();
     const timer = setTimeout(() => this.close(), boundMs);
-    await this.#shutdown;
+    await this.#shutdown.promise;
     clearTimeout(timer);
   }
 

@@ -93,7 +93,7 @@ export class Combiner implements Sender {
       this.#flush();
     };
     const answerBy = latestAnswerBy(waiting);
-    const isTooLate = () => [...waiting].some((check) => check.message.isTooLate?.());
+    const isTooLate = () => waiting.values().some((check) => check.message.isTooLate?.());
     const message: Message = {
       method: "POST",
       path: CHECK_PATH,

@@ -50,7 +50,7 @@ export class Pool implements Sender {
   }
 
   get isConnecting(): boolean {
-    return [...this.#exchanges].some(({ sentAt }) => sentAt === undefined);
+    return this.#exchanges.values().some(({ sentAt }) => sentAt === undefined);
   }
 
   send(message: Message, done: Done): Cancel {

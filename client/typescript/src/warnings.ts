@@ -28,12 +28,12 @@ export class Warnings {
 
   /** Logs once for each `detail`. Those beyond `SUBJECTS_MAX` share one warning a minute. */
   warnOnce(problem: string, detail: string): void {
-    const details = this.#loggedOnce.get(problem) ?? new Set<string>();
+    const details = this.#loggedOnce.getOrInsertComputed(problem, () => new Set());
     if (details.has(detail)) return;
     if (details.size >= SUBJECTS_MAX) {
       this.warn(problem, detail);
     } else {
-      this.#loggedOnce.set(problem, details.add(detail));
+      details.add(detail);
       this.log("warn", `${problem}: ${detail}`);
     }
   }
@@ -51,14 +51,14 @@ export class Warnings {
 
   #isDue(problem: string, subject: string): boolean {
     const now = performance.now();
-    const subjects = this.#loggedAt.get(problem) ?? new Map<string, number>();
+    const subjects = this.#loggedAt.getOrInsertComputed(problem, () => new Map());
     // The oldest entries come first.
     for (const [each, loggedAt] of subjects) {
       if (now - loggedAt < WARN_EVERY_MS) break;
       subjects.delete(each);
     }
     if (subjects.has(subject) || subjects.size >= SUBJECTS_MAX) return false;
-    this.#loggedAt.set(problem, subjects.set(subject, now));
+    subjects.set(subject, now);
     return true;
   }
 }

@@ -9,7 +9,7 @@ export async function settleSockets() {
 
 /**
  * Replaces `setTimeout` and `performance.now` with a clock that moves only when the test says so. The mock timers of
- * Node.js 20 cancel a wrong timer if a socket of an earlier test clears its own.
+ * Node.js cancel a wrong timer if a socket of an earlier test clears its own.
  */
 export function virtualClock(t) {
   let now = Math.ceil(performance.now());

@@ -114,14 +114,10 @@ const operations = {
     return decision(reservation.decision);
   },
   async settle({ reservation: n, hits, costs, quietly }) {
-    const reservation = reservations.get(n);
-    if (!quietly) return reservation.settle({ hits, costs });
-    try {
-      if (hits !== undefined) reservation.add(hits);
-      for (const [unit, cost] of Object.entries(costs ?? {})) reservation.add(cost, unit);
-    } finally {
-      await reservation[Symbol.asyncDispose]();
-    }
+    if (!quietly) return reservations.get(n).settle({ hits, costs });
+    await using reservation = reservations.get(n);
+    if (hits !== undefined) reservation.add(hits);
+    for (const [unit, cost] of Object.entries(costs ?? {})) reservation.add(cost, unit);
     return {};
   },
   async adjust({ client, policy, key, time, ...options }) {

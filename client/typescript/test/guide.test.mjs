@@ -63,6 +63,7 @@ const [express, hono, route, fastify, ...steps] = blocks(GUIDE, "ts");
 const project = temporaryDirectory();
 const install = (cwd) => run(cwd, "npm", "install", "--offline", "--no-audit", "--no-fund", tarball);
 const tsc = (...args) => run(project, join(PACKAGE, "node_modules/.bin/tsc"), ...TSC_OPTIONS, ...args);
+/** Older than the package's own, because its types must also compile in projects with such options. */
 const TSC_OPTIONS = ["--strict", "--target", "es2022", "--module", "node16"];
 
 // Without scripts, because a build would replace the files that the other tests are loading.
@@ -130,14 +131,14 @@ test("examples compile", async () => {
 test("examples print what the guide and the README show", async () => {
   write(project, { "api.yaml": blocks(GUIDE, "yaml")[0], "certs/ca.crt": secure.ca, "secrets/token": secure.token });
   for (const command of blocks(GUIDE, "sh")) await run(project, "sh", "-c", command);
-  assert.equal(await run(project, "node", "steps.mjs"), blocks(GUIDE, "text").join(""));
-  assert.equal(await run(project, "node", "readme.mjs"), blocks(README, "text").join(""));
+  assert.equal(await run(project, "node", "steps.mts"), blocks(GUIDE, "text").join(""));
+  assert.equal(await run(project, "node", "readme.mts"), blocks(README, "text").join(""));
 });
 
 test("examples print what the billing guide shows", async () => {
   write(project, { "budget.yaml": blocks(BILLING, "yaml")[0] });
   for (const command of blocks(BILLING, "sh")) await run(project, "sh", "-c", command);
-  assert.equal(await run(project, "node", "billing.mjs"), blocks(BILLING, "text").join(""));
+  assert.equal(await run(project, "node", "billing.mts"), blocks(BILLING, "text").join(""));
 });
 
 for (const { version, oldBlocks } of releases) {
@@ -177,13 +178,13 @@ async function assertLimited(cwd, args, key, policy = "default/api") {
   }
 }
 
-test("example for Express limits its route", () => assertLimited(project, ["express.mjs"], "express"));
+test("example for Express limits its route", () => assertLimited(project, ["express.mts"], "express"));
 test("example for Fastify limits its route", async () => {
   // It counts by the address too, whose quota the example for Express has used up.
   await new Client(node.url, { timeoutMs: PATIENCE_MS }).check("127.0.0.1", { hits: -10 });
-  await assertLimited(project, ["fastify.mjs"], "fastify");
+  await assertLimited(project, ["fastify.mts"], "fastify");
 });
-test("example for Hono limits its route", () => assertLimited(project, ["hono.mjs"], "hono"));
+test("example for Hono limits its route", () => assertLimited(project, ["hono.mts"], "hono"));
 
 test("example for Next.js limits its route", { skip: process.env.NIGHTLY !== "1" && "needs NIGHTLY=1" }, async () => {
   const app = temporaryDirectory();

@@ -74,9 +74,8 @@ test("disposal warns of each mistake, and none hides another", async () => {
     [7, "toks"],
     [Number.MAX_SAFE_INTEGER, "tokens"],
   ]) {
-    const reservation = await own.reserve("careless", { domain: "budget", costs: { tokens: 40 } });
+    await using reservation = await own.reserve("careless", { domain: "budget", costs: { tokens: 40 } });
     reservation.add(amount, unit);
-    await reservation[Symbol.asyncDispose]();
   }
   await own.check("careless", { domain: "budget", costs: { tokenz: 1 } });
   const expected = [/stay charged.*: tokens$/, /: tokns$/, /: toks$/, /was not settled.*status 400/, /: tokenz /];

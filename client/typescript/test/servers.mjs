@@ -9,9 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 
-export const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
+export const PACKAGE = join(import.meta.dirname, "..");
 const PROGRAM = process.env.RATELIMITER_BIN ?? join(PACKAGE, "../../target/debug/ratelimiter");
 /** Long enough for a busy machine. No passing test waits for it. */
 export const PATIENCE_MS = 60_000;
