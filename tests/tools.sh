@@ -122,7 +122,7 @@ tzdata() {
 
 # The compiler for files outside the TypeScript client. It is pinned because new releases find new errors.
 typescript() {
-  local version=5.9.3
+  local version=7.1.2
   local folder=$tools/typescript-$version
   [[ $(readlink "$tools/bin/tsc") != "$folder"/* ]] || return 0
   debian node=nodejs npm=npm
@@ -213,15 +213,16 @@ routers() {
   CGO_ENABLED=0 go build -C tests/system/doors/routers -trimpath -buildvcs=false -o "$tools/bin/go-mux" .
 }
 
-# It has no releases. It reads what the Go compiler writes, so a newer Go may need a newer commit.
-apidiff() {
-  local version=v0.0.0-20261211212107-2c960c75c82f
-  local folder=$tools/apidiff-$version
-  if [[ ! -x $folder/apidiff ]]; then
-    echo "== building apidiff $version"
-    CGO_ENABLED=0 GOBIN=$folder go install -trimpath "golang.org/x/exp/cmd/apidiff@$version"
+# go_tool PACKAGE VERSION
+go_tool() {
+  local package=$1 name=${1##*/} version=$2
+  local folder=$tools/$name-$version
+  if [[ ! -x $folder/$name ]]; then
+    echo "== building $name $version"
+    # With the flags of images/tool, so that Go compiles its standard library once.
+    CGO_ENABLED=0 GOBIN=$folder go install -trimpath "$package@$version"
   fi
-  ln -sf "$folder/apidiff" "$tools/bin/"
+  ln -sf "$folder/$name" "$tools/bin/"
 }
 
 griffe() {
@@ -263,8 +264,8 @@ install_group() {
     ;;
   tsc) typescript ;;
   typescript-client) typescript_client ;;
-  # A release of staticcheck reads the standard library only up to the Go of its time; this one up to Go 1.26.
-  staticcheck) conda staticcheck staticcheck=2026.1 -- staticcheck ;;
+  # A release of staticcheck reads the standard library only up to the Go of its time; this one up to Go 1.27.
+  staticcheck) go_tool honnef.co/go/tools/cmd/staticcheck v0.8.2 ;;
   seaweedfs) conda seaweedfs seaweedfs=4.18 -- weed ;;
   instructions) debian valgrind=valgrind ;;
   faults)
@@ -292,7 +293,8 @@ install_group() {
     python3 -c 'import ensurepip, venv' 2>/dev/null || debian '/usr/lib/python3*/ensurepip=python3-venv'
     ;;
   periods) tzdata ;;
-  apidiff) apidiff ;;
+  # It has no releases. It reads what the Go compiler writes, so a newer Go may need a newer commit.
+  apidiff) go_tool golang.org/x/exp/cmd/apidiff v0.0.0-20261211212107-2c960c75c82f ;;
   griffe) griffe ;;
   # Each version reads the output of only a few versions of rustdoc.
   semver-checks) cargo_tool cargo-semver-checks 0.51.0 ;;
