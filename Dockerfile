@@ -4,7 +4,7 @@
 #
 # `make images` creates the same images from programs that are already built. `tests/docker-context.sh --build`
 # runs the RUN commands without Docker, so they must write only below the working directory.
-FROM rust:1.95-slim-bookworm AS source
+FROM rust:1.100-slim-bookworm AS source
 WORKDIR /source
 COPY . .
 

@@ -48,11 +48,12 @@ build_release() {
 # versions of Raft work together, and Cargo allows only one version of each in a build.
 own='^(openraft.*|quorum-set|base2histogram|mimalloc|libmimalloc-sys)$'
 
-# Prints our lock file, with the release's entries for its own libraries and for those that we no longer use.
+# Prints our lock file, with the release's entries for its own libraries and for those of which we have no compatible version.
 merged_lock_file() {
   awk -v RS= -v ORS='\n\n' -F '"' -v own="$own" '
-    NR == FNR { if ($2 !~ own) { shared[$2]; print }; next }
-    !($2 in shared)
+    { split($4, version, "."); library = $2 " " (version[1] == 0 ? "0." version[2] : version[1]) }
+    NR == FNR { if ($2 !~ own) { shared[library]; print }; next }
+    !(library in shared) && $2 != ""
   ' Cargo.lock "$source/Cargo.lock"
 }
 
@@ -79,7 +80,7 @@ else
   sed -n '/^quorate-/d; /^openraft/d; /^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
   install -D /dev/null "$source/current/src/lib.rs"
   {
-    printf 'package = { name = "current", edition = "2024" }\n[dependencies]\n'
+    printf 'package = { name = "current", edition = "2024" }\nlints.cargo.unused_dependencies = "allow"\n[dependencies]\n'
     shared_libraries normal,dev
     echo '[build-dependencies]'
     shared_libraries build

@@ -61,7 +61,7 @@ impl JsonFormat {
         let keys = sources.iter().map(|source| match source.pointer {
             // Caddy writes each header as a list.
             Some(pointer) => add(&[pointer, &format!("{pointer}/0")]),
-            None => add(source.attribute.map(known_pointers).unwrap_or_default()),
+            None => add(source.attribute.map_or_default(known_pointers)),
         });
         Self {
             keys: keys.collect(),

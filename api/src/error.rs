@@ -82,7 +82,7 @@ fn must_be(problem: &str, expected: &str) -> String {
         .find_map(|kind| problem.strip_prefix(&format!("invalid type: {kind} `"))?.strip_suffix('`'));
     let string = problem.strip_prefix("invalid type: string \"").and_then(|rest| rest.strip_suffix('"'));
     let found = string.map(quoted).or(scalar.map(str::to_owned));
-    let instead = found.map(|found| format!(", not {found}")).unwrap_or_default();
+    let instead = found.map_or_default(|found| format!(", not {found}"));
     match expected {
         _ if is_integer && problem.starts_with("invalid value: integer ") => "is out of bounds".to_owned(),
         _ if is_integer => match string {

@@ -54,11 +54,11 @@ impl Hidden {
 
     fn by_twin(object: &QuotaOverride, twin: &QuotaOverride, policy: &Policy) -> Self {
         let end = earlier_end(twin, object);
-        let until = end.map(|end| format!(" until {end}")).unwrap_or_default();
+        let until = end.map_or_default(|end| format!(" until {end}"));
         let why = if twin.priority > object.priority { "a higher priority" } else { "comes first by name" };
         let remedy = if end.is_some() {
             let lost = fields_lost_to(twin, object, policy);
-            lost.map(|lost| format!("; unless it repeats {lost}, the policy's values apply")).unwrap_or_default()
+            lost.map_or_default(|lost| format!("; unless it repeats {lost}, the policy's values apply"))
         } else {
             format!("; delete one of the two, or give this one a priority above {}", twin.priority)
         };

@@ -113,7 +113,7 @@ impl<'a> Winner<'a> {
     /// What an override with these limits loses of the one at this position.
     fn lost(&self, limits: &[Limit], at: usize) -> FieldSet {
         let changed = limits.get(at).zip(self.policy.limits.get(at));
-        let mut lost = changed.map(|(own, base)| changed_fields(own, base)).unwrap_or_default();
+        let mut lost = changed.map_or_default(|(own, base)| changed_fields(own, base));
         for (is_lost, is_set) in lost.iter_mut().zip(self.sets.get(at).into_iter().flatten()) {
             *is_lost &= !is_set;
         }

@@ -166,7 +166,7 @@ fn contradiction(noun: &str, one: &Match, other: &Match) -> String {
 fn describe(condition: &Match) -> String {
     let first = |all: &[String]| {
         let more = if all.len() > 1 { ", …" } else { "" };
-        format!("[{}{more}]", all.first().map(|text| quoted(text)).unwrap_or_default())
+        format!("[{}{more}]", all.first().map_or_default(|text| quoted(text)))
     };
     let named = match condition {
         Match { exact: Some(value), .. } => format!("the value {}", quoted(value)),

@@ -15,11 +15,21 @@ mod gossip_key;
 mod identity;
 mod issued;
 
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+
 pub use authority::{Authority, CA_VALID, IssueError, LEAF_VALID, Pair};
 pub use fingerprint::fingerprint;
 pub use gossip_key::{GOSSIP_KEY_BYTES, new_gossip_key};
 pub use identity::{Identity, InvalidIdentity, NODE_HOST, Part};
 pub use issued::{Issued, Unreadable};
+
+/// The cryptography of all TLS connections of nodes and operator.
+#[expect(deprecated, reason = "ring has no post-quantum algorithms; Cargo.toml says why we use it")]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
 
 /// Bytes as hexadecimal digits in lower case.
 pub fn hex(bytes: &[u8]) -> String {

@@ -114,7 +114,7 @@ pub fn header<'a>(request: &'a Parts, name: &str) -> &'a str {
 
 /// Like [`header`], but also for a value that is not ASCII. Give it to [`hashed_key`](crate::hashed_key).
 pub fn header_bytes<'a>(request: &'a Parts, name: &str) -> &'a [u8] {
-    request.headers.get(name).map(HeaderValue::as_bytes).unwrap_or_default()
+    request.headers.get(name).map_or_default(HeaderValue::as_bytes)
 }
 
 /// Adds the limits in `quota` to those that the service or an inner layer has listed.

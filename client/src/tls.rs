@@ -16,6 +16,7 @@ pub(crate) fn config(authorities: &[u8]) -> Result<ClientConfig, Error> {
         roots.add(certificate.map_err(|error| invalid(&error))?).map_err(|error| invalid(&error))?;
     }
     // The provider is named, because a program that also builds another one has no default.
+    #[expect(deprecated, reason = "ring has no post-quantum algorithms, but is small and quick to build")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     Ok(builder.map_err(|error| invalid(&error))?.with_root_certificates(roots).with_no_client_auth())

@@ -49,7 +49,7 @@ pub fn verify(kubectl: &Kubectl, pod: &str, path: &Path) -> Result<Verified, Fai
     // Older nodes have none.
     let [overrides, bindings] = ["overrides", "bindings"].map(|kind| {
         let count = facts[kind].as_u64().filter(|count| *count > 0);
-        count.map(|count| format!(", {kind}: {count}")).unwrap_or_default()
+        count.map_or_default(|count| format!(", {kind}: {count}"))
     });
     let summary = format!(
         "cluster {cluster} at {time}; policies: {policies}{overrides}{bindings}, counters: {counters}, locks: {locks}"

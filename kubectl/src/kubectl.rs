@@ -165,7 +165,7 @@ impl Kubectl {
     /// As [`text`](Self::text).
     pub fn select(&self, kinds: &str, selector: &str) -> Result<Vec<Value>, Failure> {
         let mut list = self.json(&["get", kinds, "--selector", selector])?;
-        Ok(list["items"].as_array_mut().map(std::mem::take).unwrap_or_default())
+        Ok(list["items"].as_array_mut().map_or_default(std::mem::take))
     }
 
     /// The names of a cluster's pods, the ready ones first.

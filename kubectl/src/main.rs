@@ -268,7 +268,7 @@ fn status(cluster: &Value) -> String {
     match (restore["from"].as_str(), restore["completed"] == true, restore["noBackup"] == true) {
         (Some(from), true, _) => {
             let file = restore["file"].as_str().unwrap_or(from);
-            let time = restore["backupTime"].as_str().map(|time| format!(", saved at {time}")).unwrap_or_default();
+            let time = restore["backupTime"].as_str().map_or_default(|time| format!(", saved at {time}"));
             lines.push(format!("  restored from {file}{time}; later use was lost"));
         }
         (Some(from), _, true) => lines.push(format!("  started empty, because {from} had no backup")),

@@ -106,7 +106,7 @@ fn start_writer(format: Format) -> Result<(), &'static io::Error> {
 fn describe(panic: &PanicHookInfo<'_>) -> String {
     let thread = thread::current();
     let name = thread.name().unwrap_or("without a name");
-    let place = panic.location().map(ToString::to_string).unwrap_or_default();
+    let place = panic.location().map_or_default(ToString::to_string);
     // With escapes, because it may contain a client's text.
     let text = format!("thread {name} panicked at {place}: {:?}", panic.payload_as_str().unwrap_or_default());
     let backtrace = Backtrace::capture();

@@ -49,7 +49,7 @@ const BUILT_IN_MAX: usize = 2;
 
 /// An error or a warning, with its place.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{file}: {}{error}", .document.map(|number| format!("document {number}: ")).unwrap_or_default())]
+#[error("{file}: {}{error}", .document.map_or_default(|number| format!("document {number}: ")))]
 pub struct FileError {
     /// The file's name, or the folder's if it could not be read.
     pub file: String,
@@ -238,7 +238,7 @@ impl FileSet {
         }
         let mut searched = Self::default();
         searched.search(listing.skipped);
-        let first = searched.read.skipped.first().map(|file| format!("; {file}")).unwrap_or_default();
+        let first = searched.read.skipped.first().map_or_default(|file| format!("; {file}"));
         let message = format!("there is no policy file (*.yaml, *.yml, *.json) in it{first}");
         Err(ReadError::NoFile(about(folder.display(), message)))
     }
@@ -450,7 +450,7 @@ fn mentions_a_kind(text: &str) -> bool {
 }
 
 fn name_of(value: &Value, kind: &str) -> Option<PolicyName> {
-    let metadata = Some(&value["metadata"]).filter(|_| value["kind"] == kind)?;
+    let metadata = (value["kind"] == kind).then_some(&value["metadata"])?;
     let namespace = metadata["namespace"].as_str().unwrap_or(DEFAULT_NAMESPACE).to_owned();
     Some(PolicyName { namespace, name: metadata["name"].as_str()?.to_owned() })
 }

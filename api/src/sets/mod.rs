@@ -168,7 +168,7 @@ fn deleted_name(value: &Value) -> Result<PolicyName, FieldError> {
     };
     let (namespace, name) = parts.ok_or_else(|| FieldError::new("", r#"is not a name; write it like "shop/acme""#))?;
     override_name(&PolicyMetadata { name: Some(name.to_owned()), namespace: Some(namespace.to_owned()) })
-        .map_err(|invalid| FieldError::new("", invalid.0.into_iter().next().map(|it| it.message).unwrap_or_default()))
+        .map_err(|invalid| FieldError::new("", invalid.0.into_iter().next().map_or_default(|it| it.message)))
 }
 
 /// serde would read its items as the fields of a struct.

@@ -28,7 +28,7 @@ pub fn backups(cluster: &Value, now: Timestamp) -> Option<Finding> {
         let why = text("lastFailure").unwrap_or_default();
         problem(&format!("the last backup has failed: {why}"), Reason::BackupFailed)
     } else if time("dueTime").is_some_and(|due| due <= now) {
-        let last = text("lastSuccessTime").map(|time| format!(", the last one at {time}")).unwrap_or_default();
+        let last = text("lastSuccessTime").map_or_default(|time| format!(", the last one at {time}"));
         problem(&format!("no backup has succeeded for two scheduled times{last}"), Reason::BackupOverdue)
     } else if let Some(time) = time("lastSuccessTime") {
         Finding::fine(format!("{about} was backed up at {time}"))

@@ -141,7 +141,7 @@ impl World {
         let restored = StateMachine::decode(&self.bytes()).unwrap();
         assert_eq!(self.machine.stale_index(&restored), None);
         let page = restored.account(&policy_name("p"), &named(id));
-        page.map(|page| page.periods(span).map(|(_, period)| period).collect()).unwrap_or_default()
+        page.map_or_default(|page| page.periods(span).map(|(_, period)| period).collect())
     }
 
     /// Used and reserved.

@@ -1,5 +1,8 @@
 //! How values are encoded: with postcard, and with a version byte in front of those that are sent or stored alone.
 
+use std::convert::Infallible;
+
+use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -30,9 +33,12 @@ pub enum CodecError {
     Trailing { what: &'static str, extra: usize },
 }
 
+/// The result of taking a value from the start of some bytes.
+pub(crate) type TakeResult<T> = Result<T, DeserializerError<UnexpectedEnd, Infallible>>;
+
 /// Encodes a value. This never fails for the types of this crate, because memory accepts any number of bytes.
 pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    postcard::to_stdvec(value).unwrap_or_default()
+    postcard::to_vec(value).unwrap_or_default()
 }
 
 pub(crate) fn append<T: Serialize + ?Sized>(mut bytes: Vec<u8>, value: &T) -> Vec<u8> {
@@ -53,13 +59,15 @@ struct Appender<'a>(&'a mut Vec<u8>);
 
 impl postcard::ser_flavors::Flavor for Appender<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         if bytes.len() > NUMBER_BYTES_MAX {
             self.0.extend_from_slice(bytes);
         } else {
@@ -70,7 +78,7 @@ impl postcard::ser_flavors::Flavor for Appender<'_> {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -84,14 +92,23 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> R
 pub(crate) fn decode_with<'a, T>(
     mut bytes: &'a [u8],
     what: &'static str,
-    take: impl FnOnce(&mut &'a [u8]) -> postcard::Result<T>,
+    take: impl FnOnce(&mut &'a [u8]) -> TakeResult<T>,
 ) -> Result<T, CodecError> {
-    let value = take(&mut bytes).map_err(|error| CodecError::Malformed { what, why: error.to_string() })?;
+    let value = take(&mut bytes).map_err(|error| {
+        // The texts of postcard are only the names of its variants, such as "Pop".
+        let why = match error {
+            DeserializerError::Decode(DecodeError::Pop(_)) => "its bytes end too early",
+            DeserializerError::Decode(DecodeError::BadVarint) => "it contains an invalid number",
+            DeserializerError::Decode(DecodeError::BadUtf8 | DecodeError::BadChar) => "it contains invalid UTF-8",
+            _ => "it contains an invalid value",
+        };
+        CodecError::Malformed { what, why: why.to_owned() }
+    })?;
     if bytes.is_empty() { Ok(value) } else { Err(CodecError::Trailing { what, extra: bytes.len() }) }
 }
 
 /// Takes a value from the start of the bytes.
-pub(crate) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> postcard::Result<T> {
+pub(crate) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> TakeResult<T> {
     let (value, rest) = postcard::take_from_bytes(bytes)?;
     *bytes = rest;
     Ok(value)
@@ -117,7 +134,7 @@ pub(crate) fn append_number(bytes: &mut Vec<u8>, number: u64) {
 
 /// Like [`take`] for an unsigned number. Most have one byte.
 #[inline(always)]
-pub(crate) fn take_number<T: From<u8> + DeserializeOwned>(bytes: &mut &[u8]) -> postcard::Result<T> {
+pub(crate) fn take_number<T: From<u8> + DeserializeOwned>(bytes: &mut &[u8]) -> TakeResult<T> {
     match bytes.split_first() {
         Some((number @ ..128, rest)) => {
             *bytes = rest;

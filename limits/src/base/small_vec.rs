@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 
 pub(crate) fn serialize<T: Serialize, S: Serializer, const N: usize>(
-    list: &SmallVec<[T; N]>,
+    list: &SmallVec<T, N>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     list.as_slice().serialize(serializer)
@@ -21,17 +21,17 @@ pub(crate) fn serialize<T: Serialize, S: Serializer, const N: usize>(
 /// Grows the list while it is read. smallvec's own reader would reserve memory for the length that the bytes claim.
 pub(crate) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>, const N: usize>(
     deserializer: D,
-) -> Result<SmallVec<[T; N]>, D::Error> {
+) -> Result<SmallVec<T, N>, D::Error> {
     struct SmallVecVisitor<T, const N: usize>(PhantomData<T>);
 
     impl<'de, T: Deserialize<'de>, const N: usize> Visitor<'de> for SmallVecVisitor<T, N> {
-        type Value = SmallVec<[T; N]>;
+        type Value = SmallVec<T, N>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             f.write_str("a list")
         }
 
-        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<SmallVec<[T; N]>, A::Error> {
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<SmallVec<T, N>, A::Error> {
             let mut read = SmallVec::new();
             while let Some(item) = list.next_element()? {
                 read.push(item);
@@ -51,7 +51,7 @@ pub(crate) mod single {
     use super::{Deserialize, Deserializer, Serialize, Serializer, SmallVec};
 
     pub fn serialize<T: Serialize + Clone, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
-        super::serialize(&SmallVec::from([value.clone()]), serializer)
+        super::serialize(&SmallVec::<T, 1>::from([value.clone()]), serializer)
     }
 
     pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {

@@ -117,7 +117,7 @@ impl<'a> DecisionContext<'a> {
         limits.clear();
         let mut denied = false;
         let mut domain = None;
-        let mut uncharged = SmallVec::<[PolicyId; 2]>::new();
+        let mut uncharged = SmallVec::<PolicyId, 2>::new();
         for charge in charges {
             let (row, object) = self.verified_row(revision, charge, &mut domain).inspect_err(|_| writes.clear())?;
             let shadow = row.policy.enforcement == Enforcement::Shadow;
@@ -307,7 +307,7 @@ impl<'a> DecisionContext<'a> {
     }
 
     /// The present state of all limits of a request.
-    pub fn states(&self, charges: &[Charge]) -> SmallVec<[LimitState; 2]> {
+    pub fn states(&self, charges: &[Charge]) -> SmallVec<LimitState, 2> {
         self.limits(charges).map(|(charge, limit, id)| self.state_after(charges, charge, (&limit, id), None)).collect()
     }
 

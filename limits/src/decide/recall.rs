@@ -36,7 +36,7 @@ impl DecisionContext<'_> {
     }
 
     /// The counters that deny a request, if each of them may admit it once its leases are returned.
-    fn leased_denials(&self, charges: &[Charge], denial: &Decision) -> Option<SmallVec<[CounterId; 2]>> {
+    fn leased_denials(&self, charges: &[Charge], denial: &Decision) -> Option<SmallVec<CounterId, 2>> {
         let exceeded = enforced(self, charges, denial).filter(|(_, _, state)| state.exceeded);
         // What never fits after the expiry of its override may fit now.
         let expires = self.has_expiring_override(charges);

@@ -34,7 +34,7 @@ impl DecisionContext<'_> {
         left_out: &mut LeftOut,
     ) -> Option<PolicyId> {
         let mut positions = KeyPositions::default();
-        let mut needs: SmallVec<[CounterDemand; 2]> = SmallVec::new();
+        let mut needs: SmallVec<CounterDemand, 2> = SmallVec::new();
         for write in &writes.list {
             let growth = write.growth();
             if growth == 0 {

@@ -142,7 +142,7 @@ impl TermsSource<'_> {
     }
 }
 
-fn entries_of(book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> SmallVec<[KeyValue; 4]> {
+fn entries_of(book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> SmallVec<KeyValue, 4> {
     // The keys come first, because they have the whole address where the client has its network.
     let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.matched()));
     entries.map(|(key, value)| (key.into(), value.into())).collect()

@@ -87,7 +87,7 @@ impl<'a> DecisionContext<'a> {
             state = variants.state(limit, 0);
             stored = Some(site.store(variants));
         }
-        let views: SmallVec<_> = site.inherited_views(limit, self.now).map(|(view, _)| view).collect();
+        let views: SmallVec<_, 2> = site.inherited_views(limit, self.now).map(|(view, _)| view).collect();
         if may_repeat || !views.is_empty() {
             writes.shared.insert(id, SharedCounter { limits, views });
         }

@@ -48,9 +48,9 @@ impl Write {
 #[derive(Debug)]
 pub(super) struct SharedCounter {
     /// The limits under which the request has charged it so far.
-    pub limits: SmallVec<[Applied; 1]>,
+    pub limits: SmallVec<Applied, 1>,
     /// The [inherited counters](crate::tables::variants::CounterSite::inherited_views) that it replaces.
-    pub views: SmallVec<[CounterId; 2]>,
+    pub views: SmallVec<CounterId, 2>,
 }
 
 /// What must follow the writes of accounts.

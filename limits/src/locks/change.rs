@@ -141,7 +141,7 @@ impl Change<'_> {
 
     /// Changes a lock after removing those whose time has ended, and then grants it to the next in the queue.
     fn update<T>(&mut self, name: &LockName, change: impl FnOnce(&mut Self, &mut Lock) -> T) -> T {
-        let mut lock = self.tables.locks.remove(name).map(Arc::unwrap_or_clone).unwrap_or_default();
+        let mut lock = self.tables.locks.remove(name).map_or_default(Arc::unwrap_or_clone);
         self.tables.due.remove(&(lock.due, LockSubject::Lock(name.clone())));
         self.tables.awaited.remove(&(lock.due, name.clone()));
         let bytes_before = lock.bytes;

@@ -24,7 +24,7 @@ pub struct Charge {
     pub hits: i64,
     /// One for each limit of the policy, in its order. None if the request is exempt.
     #[serde(with = "small_vec")]
-    pub counters: SmallVec<[CounterId; 2]>,
+    pub counters: SmallVec<CounterId, 2>,
     pub given: Option<GivenLimit>,
 }
 

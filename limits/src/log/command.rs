@@ -117,14 +117,14 @@ pub enum Command {
         revision: u64,
         /// What to charge; empty when no policy applies.
         #[serde(with = "small_vec")]
-        charges: SmallVec<[Charge; 1]>,
+        charges: SmallVec<Charge, 1>,
     },
     Reset {
         /// As in `Decide`.
         revision: u64,
         /// As in `Decide`; hits are ignored.
         #[serde(with = "small_vec")]
-        charges: SmallVec<[Charge; 1]>,
+        charges: SmallVec<Charge, 1>,
     },
     ChangePolicies(PolicyChange),
     ClientName(ClientNameCommand),
@@ -258,7 +258,7 @@ pub struct Lease {
     pub revision: u64,
     /// All have the same hits: the most that the node needs.
     #[serde(with = "small_vec")]
-    pub charges: SmallVec<[Charge; 1]>,
+    pub charges: SmallVec<Charge, 1>,
 }
 
 /// Like [`Command::Decide`], but an admission is charged once for each key, and can keep its charges for a while.
@@ -267,7 +267,7 @@ pub struct Attempt {
     /// As in [`Command::Decide`].
     pub revision: u64,
     #[serde(with = "small_vec")]
-    pub charges: SmallVec<[Charge; 1]>,
+    pub charges: SmallVec<Charge, 1>,
     /// Whether to charge fewer hits if not all of them are left.
     pub partial: bool,
     pub key: Option<RequestKey>,

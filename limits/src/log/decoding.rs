@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
 
-use crate::base::codec::{take, take_kind, take_number};
+use crate::base::codec::{TakeResult, take, take_kind, take_number};
 use crate::log::command::{Batch, Charge, Command, CounterId, Part, Sequence, SessionId};
 use crate::log::resolved::Resolved;
 use crate::log::spending::{AccountKeys, ChargeTerms};
@@ -41,7 +41,7 @@ pub(crate) enum PartHead {
 }
 
 /// Takes a batch from the start of `bytes`.
-pub(super) fn take_batch(bytes: &mut &[u8]) -> postcard::Result<Batch> {
+pub(super) fn take_batch(bytes: &mut &[u8]) -> TakeResult<Batch> {
     let mut batch = Batch { stamp: take(bytes)?, parts: Vec::new() };
     for _ in 0..take::<usize>(bytes)? {
         batch.parts.push(match take_part_head(bytes)? {
@@ -56,7 +56,7 @@ pub(super) fn take_batch(bytes: &mut &[u8]) -> postcard::Result<Batch> {
     Ok(batch)
 }
 
-pub(crate) fn take_part_head(bytes: &mut &[u8]) -> postcard::Result<PartHead> {
+pub(crate) fn take_part_head(bytes: &mut &[u8]) -> TakeResult<PartHead> {
     if !take_kind(bytes, KIND_COMMANDS) {
         return take(bytes).map(PartHead::Other);
     }
@@ -65,7 +65,7 @@ pub(crate) fn take_part_head(bytes: &mut &[u8]) -> postcard::Result<PartHead> {
 }
 
 /// Takes `count` commands from the start of `bytes`. They replace those in `commands`, whose memory is used again.
-pub(crate) fn take_commands(bytes: &mut &[u8], count: usize, commands: &mut Vec<Command>) -> postcard::Result<()> {
+pub(crate) fn take_commands(bytes: &mut &[u8], count: usize, commands: &mut Vec<Command>) -> TakeResult<()> {
     commands.truncate(count);
     commands.reserve(count.min(bytes.len() / DECISION_BYTES_MIN).saturating_sub(commands.len()));
     // A copy, so that the position stays in a register.
@@ -84,7 +84,7 @@ fn blank_decision() -> Command {
     Command::Decide { revision: 0, charges: SmallVec::new() }
 }
 
-fn take_command(bytes: &mut &[u8], command: &mut Command) -> postcard::Result<()> {
+fn take_command(bytes: &mut &[u8], command: &mut Command) -> TakeResult<()> {
     if !take_kind(bytes, KIND_DECIDE) {
         *command = take(bytes)?;
         return Ok(());
@@ -106,10 +106,7 @@ fn take_command(bytes: &mut &[u8], command: &mut Command) -> postcard::Result<()
     Ok(())
 }
 
-fn take_charge(
-    bytes: &mut &[u8],
-    Charge { policy, resolved, hits, counters, given }: &mut Charge,
-) -> postcard::Result<()> {
+fn take_charge(bytes: &mut &[u8], Charge { policy, resolved, hits, counters, given }: &mut Charge) -> TakeResult<()> {
     *policy = PolicyId(take_number(bytes)?);
     if take_kind(bytes, KIND_PLAIN) {
         *resolved = Resolved::default();
@@ -135,7 +132,7 @@ fn take_charge(
 
 /// Reads what the charge of an account has resolved, into the memory of the previous one. Returns the remaining bytes.
 #[inline(never)]
-fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard::Result<&'a [u8]> {
+fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> TakeResult<&'a [u8]> {
     let bytes = &mut rest;
     resolved.overridden = take_or_default(bytes)?;
     resolved.overrides_revision = take_long_number(bytes)?;
@@ -169,13 +166,13 @@ fn read_with_terms<'a>(mut rest: &'a [u8], resolved: &mut Resolved) -> postcard:
 }
 
 #[inline(always)]
-fn take_bounds(bytes: &mut &[u8]) -> postcard::Result<Bounds> {
+fn take_bounds(bytes: &mut &[u8]) -> TakeResult<Bounds> {
     Ok(Bounds { start: take_long_number(bytes)?, end: take_long_number(bytes)? })
 }
 
 /// Like [`take`]. The keys are empty unless an override tests one.
 #[inline(always)]
-pub(crate) fn take_keys(bytes: &mut &[u8]) -> postcard::Result<Option<AccountKeys>> {
+pub(crate) fn take_keys(bytes: &mut &[u8]) -> TakeResult<Option<AccountKeys>> {
     let Some(rest) = bytes.strip_prefix(&[KIND_SOME, 0]) else { return take(bytes) };
     *bytes = rest;
     Ok(Some(AccountKeys::default()))
@@ -183,13 +180,13 @@ pub(crate) fn take_keys(bytes: &mut &[u8]) -> postcard::Result<Option<AccountKey
 
 /// Like [`take`] for a value that usually is its default, which must be encoded as one zero: 0, `false`, `None` or an empty list.
 #[inline(always)]
-pub(crate) fn take_or_default<T: Default + DeserializeOwned>(bytes: &mut &[u8]) -> postcard::Result<T> {
+pub(crate) fn take_or_default<T: Default + DeserializeOwned>(bytes: &mut &[u8]) -> TakeResult<T> {
     if take_kind(bytes, KIND_NONE) { Ok(T::default()) } else { take(bytes) }
 }
 
 /// Like [`take_number`] for a number that usually has several bytes, such as a date.
 #[inline(always)]
-pub(crate) fn take_long_number(bytes: &mut &[u8]) -> postcard::Result<u64> {
+pub(crate) fn take_long_number(bytes: &mut &[u8]) -> TakeResult<u64> {
     let all = *bytes;
     let mut number = 0;
     // Nine bytes cannot overflow.

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use crate::base::codec::{
-    CodecError, TooLarge, VERSION, append, append_to, behind_version, decode, decode_with, encode, encode_versioned,
-    take,
+    CodecError, TakeResult, TooLarge, VERSION, append, append_to, behind_version, decode, decode_with, encode,
+    encode_versioned, take,
 };
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Charge, Command, Part, Sequence, SessionId};
@@ -284,7 +284,7 @@ pub fn decode_outcomes(bytes: &[u8]) -> Result<Vec<PartOutcome>, CodecError> {
 }
 
 /// Decodes a list of commands without keeping them, and returns their number.
-fn skip_commands(list: &mut &[u8]) -> postcard::Result<usize> {
+fn skip_commands(list: &mut &[u8]) -> TakeResult<usize> {
     let count = take(list)?;
     let mut decoded = Vec::with_capacity(1);
     for _ in 0..count {

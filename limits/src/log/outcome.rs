@@ -95,7 +95,7 @@ pub struct Decision {
     pub admitted: bool,
     /// In the order of the charges, then of each policy's limits.
     #[serde(with = "small_vec")]
-    pub limits: SmallVec<[LimitState; 2]>,
+    pub limits: SmallVec<LimitState, 2>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

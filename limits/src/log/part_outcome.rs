@@ -11,7 +11,7 @@ use serde::ser::{Error as _, SerializeSeq as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 
-use crate::base::codec::{self, append_number, take, take_kind, take_number};
+use crate::base::codec::{self, TakeResult, append_number, take, take_kind, take_number};
 use crate::log::command::Run;
 use crate::log::outcome::{Decision, Outcome, Total};
 use crate::members::DecommissionOutcome;
@@ -120,7 +120,7 @@ pub struct OutcomeDecoder<'a> {
 
 impl OutcomeDecoder<'_> {
     /// Appends the next `count` outcomes to a list, or as many as there are. Decisions are written where they stay.
-    pub fn take_into(&mut self, count: usize, list: &mut SmallVec<[Outcome; 1]>) {
+    pub fn take_into(&mut self, count: usize, list: &mut SmallVec<Outcome, 1>) {
         let before = list.len();
         let count = count.min(self.left);
         list.reserve_exact(count);
@@ -133,7 +133,7 @@ impl OutcomeDecoder<'_> {
     }
 
     /// `outcome` is a decision without limits.
-    fn read(&mut self, outcome: &mut Outcome) -> postcard::Result<()> {
+    fn read(&mut self, outcome: &mut Outcome) -> TakeResult<()> {
         let bytes = &mut self.bytes;
         if let Outcome::Decided(Decision { admitted, limits }) = outcome
             && take_kind(bytes, KIND_DECIDED)

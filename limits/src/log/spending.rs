@@ -14,7 +14,7 @@ use crate::policy::long_value;
 pub struct Spending {
     /// If the request names any cost: one for each limit of the policy, in its order, and 0 for a limit without a unit.
     #[serde(with = "small_vec")]
-    pub costs: SmallVec<[u64; 4]>,
+    pub costs: SmallVec<u64, 4>,
     /// Whether it was spent already, so that no limit denies it.
     pub is_report: bool,
     /// Empty unless the policy has accounts.
@@ -55,7 +55,7 @@ impl AccountKeys {
 
     /// Takes the first value of each key. `None` if they exceed [`Self::BYTES_MAX`].
     pub fn of<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<Self> {
-        let mut entries: SmallVec<[_; 4]> = entries.into_iter().collect();
+        let mut entries: SmallVec<_, 4> = entries.into_iter().collect();
         entries.sort_by_key(|(key, _)| *key);
         entries.dedup_by_key(|(key, _)| *key);
         let bytes: usize = entries.iter().map(|(key, value)| key.len() + value.len()).sum();

@@ -7,7 +7,7 @@ use super::long_work::{LongWork, run};
 use super::parts::STRETCH;
 use super::sweep::SWEEP_BATCH;
 use crate::accounts::refresh_terms;
-use crate::base::codec::{CodecError, behind_version, decode_with, take};
+use crate::base::codec::{CodecError, TakeResult, behind_version, decode_with, take};
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Command, Part};
 use crate::log::decoding::{PartHead, take_commands, take_part_head};
@@ -62,7 +62,7 @@ impl StateMachine {
         Ok(open.outcomes)
     }
 
-    fn apply_parts(&mut self, bytes: &mut &[u8], long_work: LongWork) -> postcard::Result<OpenBatch> {
+    fn apply_parts(&mut self, bytes: &mut &[u8], long_work: LongWork) -> TakeResult<OpenBatch> {
         let mut open = self.open_batch(take(bytes)?);
         let mut stretch = Vec::<Command>::new();
         for _ in 0..take::<usize>(bytes)? {

@@ -15,7 +15,7 @@ use crate::policy::{Algorithm, Limit};
 /// An ordered list of key-value entries that describes one aspect of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Descriptor {
-    pub entries: SmallVec<[KeyValue; 1]>,
+    pub entries: SmallVec<KeyValue, 1>,
     /// Hits of this descriptor alone; `None` uses those of the request.
     pub hits: Option<i64>,
     pub limit: Option<GivenLimit>,
@@ -102,7 +102,7 @@ impl Descriptor {
 pub struct Request {
     pub domain: CompactString,
     /// Either all descriptors are charged or none.
-    pub descriptors: SmallVec<[Descriptor; 1]>,
+    pub descriptors: SmallVec<Descriptor, 1>,
     /// How much to charge. Defaults to 1; 0 only reads, a negative number is a refund.
     pub hits: i64,
 }

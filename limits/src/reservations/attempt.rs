@@ -186,7 +186,7 @@ impl Ledger<'_> {
             let is_awaited = limit.algorithm == Algorithm::Concurrency && state.retry_ns < u64::MAX;
             is_awaited.then_some((limit.limit, counter))
         });
-        let awaited: Option<SmallVec<[_; 2]>> = exceeded.collect();
+        let awaited: Option<SmallVec<_, 2>> = exceeded.collect();
         let first = awaited.and_then(|limits| limits.first().copied());
         let Some((limit, counter)) = first.filter(|_| reserve.wait_ns > 0) else {
             if decision.admitted {
@@ -210,14 +210,13 @@ impl Ledger<'_> {
 fn decide_part<'a>(
     context: &DecisionContext<'_>,
     revision: u64,
-    charges: &SmallVec<[Charge; 1]>,
+    charges: &SmallVec<Charge, 1>,
     most: i64,
     denied: Outcome,
     writes: &mut Writes,
-) -> (Cow<'a, SmallVec<[Charge; 1]>>, Outcome) {
-    let with = |hits: i64| -> SmallVec<[Charge; 1]> {
-        charges.iter().map(|charge| Charge { hits, ..charge.clone() }).collect()
-    };
+) -> (Cow<'a, SmallVec<Charge, 1>>, Outcome) {
+    let with =
+        |hits: i64| -> SmallVec<Charge, 1> { charges.iter().map(|charge| Charge { hits, ..charge.clone() }).collect() };
     let mut try_it = |hits: i64| {
         let outcome = context.decide(revision, &with(hits), writes);
         matches!(&outcome, Outcome::Decided(decision) if decision.admitted).then_some(outcome)

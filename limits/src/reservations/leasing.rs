@@ -23,7 +23,7 @@ impl Ledger<'_> {
     /// Many clients may share a counter, each with its own lease. All leases together get at most half too.
     pub fn lease(&mut self, lease: &Lease) -> Outcome {
         let Lease { reservation, revision, charges } = lease;
-        let with = |hits: i64| -> SmallVec<[Charge; 1]> {
+        let with = |hits: i64| -> SmallVec<Charge, 1> {
             charges.iter().map(|charge| Charge { hits, ..charge.clone() }).collect()
         };
         let context = self.state.decision_context(self.state.now);

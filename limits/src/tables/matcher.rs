@@ -43,9 +43,9 @@ pub struct Matched {
     pub revision: u64,
     /// One for each policy and descriptor that match, sorted by descriptor, then by policy id. Empty when no limit
     /// applies; the request is then admitted.
-    pub charges: SmallVec<[Charge; 1]>,
+    pub charges: SmallVec<Charge, 1>,
     /// For each charge the index of its descriptor, from 0.
-    pub descriptors: SmallVec<[usize; 2]>,
+    pub descriptors: SmallVec<usize, 2>,
     /// Whether a node may admit the request from a [lease](crate::policy::leases).
     pub is_leased: bool,
     /// Whether a calendar limit applies, so that it needs [`Rules::resolve_periods`].
@@ -187,7 +187,7 @@ impl Rules {
     fn resolve_period(&self, charge: &mut Charge, date: Date) {
         if let Some(row) = self.table.row(charge.policy).filter(|row| row.calendars > 0) {
             let plan = self.overrides.plan(row, charge.resolved.overridden);
-            charge.resolved.periods = plan.map(|plan| plan.periods(date)).unwrap_or_default();
+            charge.resolved.periods = plan.map_or_default(|plan| plan.periods(date));
         }
     }
 
@@ -220,7 +220,7 @@ impl Rules {
 
     /// The limits of a charge's counters, with the override applied, as the policy states them.
     pub fn limits(&self, charge: &Charge) -> Cow<'_, [Limit]> {
-        self.policy_and_limits(charge).map(|(_, limits)| limits).unwrap_or_default()
+        self.policy_and_limits(charge).map_or_default(|(_, limits)| limits)
     }
 
     /// The [`policy`](Self::policy) of a charge and its [`limits`](Self::limits), with one lookup.
@@ -494,7 +494,7 @@ impl IndexedPolicy {
 
     /// The values of the `countBy` keys as they are counted; `None` if one is missing.
     #[inline(always)]
-    fn values<'a>(&self, entries: &'a [KeyValue], rules: &Rules) -> Option<SmallVec<[Cow<'a, str>; 2]>> {
+    fn values<'a>(&self, entries: &'a [KeyValue], rules: &Rules) -> Option<SmallVec<Cow<'a, str>, 2>> {
         let mut values = SmallVec::new();
         for key in &self.policy.count_by {
             values.push(self.policy.counted_value(key, value_of(entries, key)?, rules.level));

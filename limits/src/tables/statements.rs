@@ -200,7 +200,7 @@ impl Statements {
         name: Option<&str>,
         clock: AccountClock<'_>,
     ) -> Vec<LimitLosses> {
-        let mut all = self.losses.get(&row.policy.name).map(|stored| PolicyLosses::clone(stored)).unwrap_or_default();
+        let mut all = self.losses.get(&row.policy.name).map_or_default(|stored| PolicyLosses::clone(stored));
         for book in row.books.all() {
             let Some(mut ends) = self.ends.get(&(policy, book.number)).map(|it| PeriodEnds::clone(it)) else {
                 continue;

@@ -130,7 +130,7 @@ fn until_next_hit(bucket: &LimitReport<'_>, refill: u64) -> Duration {
 
 /// At most [`ITEMS_MAX`] limits, those that deny the request first. A request with several descriptors may have several
 /// counters of one limit; the one with the least remaining is reported.
-fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> SmallVec<[LimitReport<'a>; 1]> {
+fn tightest<'a>(limits: impl Iterator<Item = LimitReport<'a>>) -> SmallVec<LimitReport<'a>, 1> {
     let mut limits = limits;
     let Some(first) = limits.next() else { return SmallVec::new() };
     // Most requests match only one.

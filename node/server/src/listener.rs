@@ -34,7 +34,7 @@ impl Listener {
     /// The port, for the log.
     pub(super) fn name(&self) -> String {
         match self {
-            Self::Tcp(listener, _) => listener.local_addr().map(|at| at.port().to_string()).unwrap_or_default(),
+            Self::Tcp(listener, _) => listener.local_addr().map_or_default(|at| at.port().to_string()),
             Self::Unix(_) => "the Unix socket".to_owned(),
         }
     }

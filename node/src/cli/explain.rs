@@ -178,7 +178,7 @@ fn notes(policy: &AppliedPolicy, limit: Option<&ExplainedLimit>) -> String {
     } else {
         notes.push("exempt".to_owned());
     }
-    let name = policy.quota_override.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
+    let name = policy.quota_override.as_ref().map_or_default(|name| format!(" {name}"));
     notes.extend(policy.overridden_for.iter().map(|conditions| format!("override{name}: {conditions}")));
     if policy.enforcement == quorate_limits::Enforcement::Shadow {
         notes.push("denies nothing (shadow)".to_owned());

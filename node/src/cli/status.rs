@@ -85,7 +85,7 @@ pub(super) fn describe(cluster: &ClusterAnswer, not_ready: Option<&str>) -> Stri
 }
 
 fn table(cluster: &ClusterAnswer) -> String {
-    let level = cluster.feature_level.map(|level| format!("  feature level {level}")).unwrap_or_default();
+    let level = cluster.feature_level.map_or_default(|level| format!("  feature level {level}"));
     let mut text =
         format!("cluster {}  term {}  revision {}{level}\n", cluster.cluster_id, cluster.term, cluster.revision);
     let name_width = cluster.members.iter().map(|member| member.name.len()).max().unwrap_or(0).max(4);
@@ -134,7 +134,7 @@ const AWAITS_SECOND_CLOCK: &str = "clocks: one clock does not move the date of a
 
 /// The date of the cluster and the clocks that differ from it, one item a line. Older nodes report neither.
 fn clocks(cluster: &ClusterAnswer) -> String {
-    let mut text = cluster.date.as_ref().map(|date| format!("date: {}\n", escaped(date))).unwrap_or_default();
+    let mut text = cluster.date.as_ref().map_or_default(|date| format!("date: {}\n", escaped(date)));
     if cluster.clocks_agree == Some(false) && cluster.leader.is_some() {
         // One clock always agrees with itself, so the cluster was restored. Its date is behind by the age of the backup.
         if cluster.members.len() == 1 {

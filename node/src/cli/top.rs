@@ -111,7 +111,7 @@ fn clients(usage: &UsageAnswer, rates: &BTreeMap<String, u64>) -> String {
                 certain(client.denied),
                 certain(client.near_limit),
                 String::new(),
-                client.blocked_seconds.map(|it| format!("{would_be}{}", blocked_for(it))).unwrap_or_default(),
+                client.blocked_seconds.map_or_default(|it| format!("{would_be}{}", blocked_for(it))),
             ]);
         }
     }

@@ -1,6 +1,5 @@
 //! The HTTP client for the collector.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -12,6 +11,7 @@ use opentelemetry_http::hyper::HyperClient;
 use opentelemetry_http::{Bytes, HttpClient, HttpError};
 use parking_lot::Mutex;
 use quorate_api::error::with_causes;
+use quorate_certificates::crypto_provider;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_native_certs::{load_certs_from_paths, load_native_certs};
 use tokio::runtime::Handle;
@@ -33,7 +33,7 @@ pub(super) struct Collector {
 
 impl Collector {
     pub(super) fn new(export: &Export) -> Result<Self, String> {
-        let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let tls = ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| format!("cannot set up TLS: {error}"))?
             .with_root_certificates(authorities(export)?)
@@ -55,7 +55,7 @@ fn authorities(export: &Export) -> Result<RootCertStore, String> {
     authorities.add_parsable_certificates(found.certs);
     if authorities.is_empty() {
         let place = file.map_or_else(|| "this system".to_owned(), |file| file.display().to_string());
-        let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
+        let cause = found.errors.first().map_or_default(|error| format!(" ({error})"));
         return Err(format!(
             "{place} has no certificates by which to check the collector{cause}; set {CERTIFICATE} to a PEM file with \
              its authority"

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use quorate_certificates::{Identity, Issued, NODE_HOST};
+use quorate_certificates::{Identity, Issued, NODE_HOST, crypto_provider};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -31,8 +30,7 @@ impl NodeVerifier {
             roots.add(authority).map_err(|error| format!("an authority is invalid: {error}"))?;
         }
         let roots = Arc::new(roots);
-        let chain =
-            WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), Arc::new(default_provider())).build();
+        let chain = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), crypto_provider()).build();
         Ok(Self { chain: chain.map_err(|error| error.to_string())?, roots, node })
     }
 }
@@ -90,7 +88,7 @@ impl NodeCertificate {
         verifier
             .verify_server_cert(leaf, intermediates, &host, &[], UnixTime::now())
             .map_err(|error| format!("the certificate is not valid for {NODE_HOST} by ca.crt: {error}"))?;
-        WebPkiClientVerifier::builder_with_provider(verifier.roots, Arc::new(default_provider()))
+        WebPkiClientVerifier::builder_with_provider(verifier.roots, crypto_provider())
             .build()
             .map_err(|error| error.to_string())?
             .verify_client_cert(leaf, intermediates, UnixTime::now())
@@ -99,7 +97,7 @@ impl NodeCertificate {
             })?;
         let key = PrivateKeyDer::from_pem_slice(self.pair.key.as_bytes())
             .map_err(|_| "tls.key contains no private key in PEM")?;
-        CertifiedKey::from_der(chain, key, &default_provider())
+        CertifiedKey::from_der(chain, key, &crypto_provider())
             .map(drop)
             .map_err(|error| format!("tls.crt and tls.key do not fit together: {error}"))
     }

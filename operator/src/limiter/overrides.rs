@@ -51,7 +51,7 @@ impl Limiters {
         namespace: &str,
         after: Option<&str>,
     ) -> Result<OverridePage, CallError> {
-        let after = after.map(|after| format!("&after={after}")).unwrap_or_default();
+        let after = after.map_or_default(|after| format!("&after={after}"));
         self.read_overrides(target, &format!("/v1/overrides?owner=operator&namespace={namespace}&limit=1000{after}"))
             .await
     }

@@ -12,6 +12,7 @@ mod run;
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use rustix::process::{Resource, Rlimit, setrlimit};
 
@@ -37,7 +38,7 @@ pub fn run(cli: Cli, connect: Connect) -> ExitCode {
 
 fn start(mut cli: Cli, connect: Connect) -> Result<(), String> {
     // This must come first: rustls panics at its first use if several providers are available and none is installed.
-    let provider = rustls::crypto::ring::default_provider().install_default();
+    let provider = Arc::unwrap_or_clone(quorate_certificates::crypto_provider()).install_default();
     provider.map_err(|_| "another cryptography provider is already installed")?;
     let command = cli.command.take();
     if command.is_some() {

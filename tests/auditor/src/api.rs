@@ -119,7 +119,7 @@ impl Span {
     }
 
     pub fn query(&self) -> String {
-        let name = self.name.as_ref().map(|name| format!("&name={name}")).unwrap_or_default();
+        let name = self.name.as_ref().map_or_default(|name| format!("&name={name}"));
         format!("endedAfter={}&endedBy={}{name}", calendar::format(self.after), calendar::format(self.by))
     }
 }

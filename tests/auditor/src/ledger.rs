@@ -309,7 +309,7 @@ impl Ledger {
         let slack = if may_be_joined { schedule.sliver() } else { page.slack };
         let is_near = |end: Date| (row.end - end).abs() <= slack;
         let cycle = if !page.period.is_used || is_near(planned) {
-            Some(page.ending_cycle).filter(|_| self.now < row.end && !schedule.is_too_late(row.end))
+            (self.now < row.end && !schedule.is_too_late(row.end)).then_some(page.ending_cycle)
         } else {
             let cycles = page.cycles.iter().copied().filter(|_| page.stage == Stage::Planned);
             cycles.rev().find(|&cycle| schedule.possible_ends(cycle, page.slack > 0).into_iter().any(is_near))

@@ -41,4 +41,5 @@ pub mod readme;
 pub mod redis;
 pub mod s3;
 pub mod server;
+mod tls;
 pub mod tls_relay;

@@ -7,9 +7,9 @@ use redis_protocol::{resp2, resp3};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::cluster::{Cluster, ClusterBuilder, Node, TIMEOUT, eventually};
 
@@ -64,7 +64,7 @@ impl Connection {
     pub async fn open_encrypted(address: SocketAddr, authorities: &str) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities.as_bytes()).map(Result::unwrap));
-        let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let config = crate::tls::client_config(roots);
         let stream =
             TlsConnector::from(Arc::new(config)).connect(ServerName::from(address.ip()), connect(address).await);
         Self::over(stream.await.expect("the handshake succeeds"))

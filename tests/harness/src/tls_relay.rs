@@ -7,7 +7,6 @@ use std::sync::Arc;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -17,7 +16,7 @@ pub async fn start_tls_relay(address: SocketAddr, certificates: &Path, target: S
     let chain = CertificateDer::pem_file_iter(certificates.join("tls.crt")).expect("the file exists");
     let chain = chain.collect::<Result<_, _>>().expect("certificates in PEM");
     let key = PrivateKeyDer::from_pem_file(certificates.join("tls.key")).expect("a key in PEM");
-    let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).expect("they match");
+    let config = crate::tls::server_config(chain, key);
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let listener = TcpListener::bind(address).await.expect("the address is free");
     tokio::spawn(async move {

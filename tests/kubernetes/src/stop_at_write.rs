@@ -149,9 +149,8 @@ fn name(method: &Method, path: &str, body: &[u8]) -> Option<String> {
         // distinguishes two operations of one kind.
         (_, [_, name, "status"]) => {
             let operation = &body["status"]["operation"];
-            let text = |key: &str| operation[key].as_str().map(ToOwned::to_owned).unwrap_or_default();
-            let words =
-                [text("kind"), text("pod"), operation["replicas"].as_i64().map(|n| n.to_string()).unwrap_or_default()];
+            let text = |key: &str| operation[key].as_str().map_or_default(ToOwned::to_owned);
+            let words = [text("kind"), text("pod"), operation["replicas"].as_i64().map_or_default(|n| n.to_string())];
             let words: Vec<_> = words.into_iter().filter(|word| !word.is_empty()).collect();
             (!words.is_empty()).then(|| format!("status {name}: {}", words.join(" ")))
         }

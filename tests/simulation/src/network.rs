@@ -282,7 +282,7 @@ impl Network {
 
     /// Delivers the recorded parts once more, in order. Returns their number.
     pub async fn deliver_recorded_parts(&self, from: Incarnation) -> usize {
-        let parts = self.state().recorded.take().map(|(_, parts)| parts).unwrap_or_default();
+        let parts = self.state().recorded.take().map_or_default(|(_, parts)| parts);
         for (to, frame) in &parts {
             // No call waits for the response.
             drop(self.deliver(from, *to, frame.clone()).await);

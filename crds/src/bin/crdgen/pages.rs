@@ -100,7 +100,7 @@ fn kind(field: &Value) -> String {
     if let Some(values) = field["enum"].as_array() {
         return values.iter().filter_map(Value::as_str).map(|v| format!("`{v}`")).collect::<Vec<_>>().join(", ");
     }
-    let most = |key: &str| field[key].as_u64().map(|max| format!(", at most {max}")).unwrap_or_default();
+    let most = |key: &str| field[key].as_u64().map_or_default(|max| format!(", at most {max}"));
     match field["type"].as_str().unwrap_or_default() {
         "array" => format!("list{}", most("maxItems")),
         "object" if field.get("additionalProperties").is_some() => format!("map{}", most("maxProperties")),

@@ -13,7 +13,7 @@ impl Date {
         let text = text.trim();
         let by_jiff = || {
             // Fails if the offset contradicts the zone in brackets.
-            let zoned = || DateTimeParser::new().parse_zoned_with(&TimeZoneDatabase::bundled(), text);
+            let zoned = || DateTimeParser::new().parse_zoned_datetime_with(&TimeZoneDatabase::bundled(), text);
             let zoned = zoned().ok().filter(|_| Self::parse(text.split('[').next().unwrap_or_default()).is_some());
             // It would read every unknown zone as UTC.
             let has_offset = text.ends_with(" GMT") || text.ends_with(|last: char| last.is_ascii_digit());

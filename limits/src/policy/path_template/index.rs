@@ -34,9 +34,9 @@ impl Branch {
         }
     }
 
-    fn find(&self, path: &[&[u8]], found: &mut SmallVec<[usize; 4]>) {
-        found.extend_from_slice(self.rest.as_slice());
-        let Some((first, others)) = path.split_first() else { return found.extend_from_slice(self.end.as_slice()) };
+    fn find(&self, path: &[&[u8]], found: &mut SmallVec<usize, 4>) {
+        found.extend(self.rest.as_slice());
+        let Some((first, others)) = path.split_first() else { return found.extend(self.end.as_slice()) };
         if let Some(branch) = self.literals.get(*first) {
             branch.find(others, found);
         }

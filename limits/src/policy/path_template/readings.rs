@@ -122,8 +122,8 @@ fn split(path: &[u8], reading: u8) -> impl Iterator<Item = &[u8]> {
     path.split(move |byte| *byte == b'/' || (*byte == b'\\' && reading & SPLITS_AT_BACKSLASH != 0))
 }
 
-fn cleaned<'a>(segments: impl Iterator<Item = &'a [u8]>, reading: u8) -> SmallVec<[&'a [u8]; 8]> {
-    let mut kept = SmallVec::<[&[u8]; 8]>::new();
+fn cleaned<'a>(segments: impl Iterator<Item = &'a [u8]>, reading: u8) -> SmallVec<&'a [u8], 8> {
+    let mut kept = SmallVec::<&[u8], 8>::new();
     for mut segment in segments {
         if reading & DROPS_PARAMETERS != 0 {
             segment = before(b';', segment);

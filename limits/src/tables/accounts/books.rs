@@ -325,7 +325,7 @@ impl AccountBooks {
             let graces = match &known {
                 // No statement of the policy can have been complete yet.
                 None if !had_accounts => GraceHistory::always(grace),
-                known => known.as_ref().map(|it| it.graces.clone()).unwrap_or_default().with_grace(grace, &time.ended),
+                known => known.as_ref().map_or_default(|it| it.graces.clone()).with_grace(grace, &time.ended),
             };
             books.push(AccountBook {
                 number: known.as_ref().map_or(revision * NUMBERS_PER_REVISION + at, |book| book.number),
@@ -340,7 +340,7 @@ impl AccountBooks {
                 until: None,
                 graces,
                 payer: known.as_ref().and_then(|book| book.payer),
-                retirements: known.map(|book| book.retirements).unwrap_or_default(),
+                retirements: known.map_or_default(|book| book.retirements),
             });
         }
         set_payers(&mut books, policy, revision);

@@ -26,7 +26,7 @@ struct DrawnPayment {
 /// The oldest payment first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "StoredDrawn", into = "StoredDrawn")]
-pub(crate) struct Drawn(SmallVec<[DrawnPayment; 1]>);
+pub(crate) struct Drawn(SmallVec<DrawnPayment, 1>);
 
 impl Drawn {
     pub fn sum(&self) -> u64 {
@@ -90,7 +90,7 @@ impl Drawn {
 
 /// The list of feature level 5. From level 6, a payment is followed by its overdrawn part, as an entry with [`NO_BOOK`].
 #[derive(Serialize, Deserialize)]
-struct StoredDrawn(#[serde(with = "small_vec")] SmallVec<[Payment; 2]>);
+struct StoredDrawn(#[serde(with = "small_vec")] SmallVec<Payment, 2>);
 
 /// The numbers of books begin at 1.
 const NO_BOOK: u64 = 0;

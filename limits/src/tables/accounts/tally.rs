@@ -240,7 +240,7 @@ impl Tally {
 
     /// What the balance in this book has paid.
     pub fn drawn_from(&self, book: u64) -> Drawn {
-        self.drawn.as_ref().map(|drawn| drawn.of_book(book)).unwrap_or_default()
+        self.drawn.as_ref().map_or_default(|drawn| drawn.of_book(book))
     }
 
     /// It is no [`PeriodEdit`], because no other figure and no threshold depends on it.

@@ -46,13 +46,13 @@ struct Bin {
 
 /// The bins that still count, newest first. None is empty.
 struct Bins {
-    bins: SmallVec<[Bin; 8]>,
+    bins: SmallVec<Bin, 8>,
     window: u64,
 }
 
 impl Bins {
     fn at(counter: Option<&CounterValue>, now: u64, window: u64) -> Self {
-        let mut bins: SmallVec<[Bin; 8]> = SmallVec::new();
+        let mut bins: SmallVec<Bin, 8> = SmallVec::new();
         match counter {
             Some(CounterValue { words, layout: CounterLayout::Bins(older) }) => {
                 let CounterWords([at, hits, _]) = *words;
@@ -142,7 +142,7 @@ impl Bins {
         let Some((newest, older)) = self.bins.split_first() else {
             return CounterValue { words: CounterWords([now, 0, 0]), layout: CounterLayout::Bins(None) };
         };
-        let mut bytes: SmallVec<[u8; 128]> = SmallVec::new();
+        let mut bytes: SmallVec<u8, 128> = SmallVec::new();
         let mut newer = newest.at;
         let mut hits = 0u64;
         for bin in older {
@@ -176,7 +176,7 @@ impl Iterator for BinReader<'_> {
     }
 }
 
-fn write_number(mut number: u64, out: &mut SmallVec<[u8; 128]>) {
+fn write_number(mut number: u64, out: &mut SmallVec<u8, 128>) {
     while number >= 0x80 {
         out.push((number & 0x7f) as u8 | 0x80);
         number >>= 7;

@@ -96,7 +96,7 @@ impl Counters {
         ids: impl Iterator<Item = CounterId>,
         table: impl Fn(&CounterShard) -> &SortedTable<T>,
     ) {
-        let mut records = SmallVec::<[_; WARMED_MAX]>::new();
+        let mut records = SmallVec::<_, WARMED_MAX>::new();
         // `extend` would call `next`, which is slow for nested iterators.
         ids.for_each(|id| records.push((table(&self.shards[shard_of(id)]), id)));
         sorted_table::warm(&records);

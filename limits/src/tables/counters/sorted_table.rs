@@ -34,7 +34,7 @@ const MARKS_COMPARED: usize = 16;
 /// Addresses are collected before they are read, because the shorter the loop that reads, the more of its misses overlap.
 pub(crate) fn warm<T: Record>(records: &[(&SortedTable<T>, CounterId)]) {
     for records in records.chunks(WARMED_MAX) {
-        let mut homes = SmallVec::<[_; WARMED_MAX]>::new();
+        let mut homes = SmallVec::<_, WARMED_MAX>::new();
         for (table, id) in records {
             let home = table.home(*id);
             if let Some(addresses) = table.marks_from(home).zip(table.segments.get(home / SEGMENT)) {
@@ -45,7 +45,7 @@ pub(crate) fn warm<T: Record>(records: &[(&SortedTable<T>, CounterId)]) {
             usize::from(first ^ last) ^ Arc::as_ptr(segment).addr()
         };
         black_box(homes.iter().map(read).max());
-        let mut places = SmallVec::<[_; WARMED_MAX]>::new();
+        let mut places = SmallVec::<_, WARMED_MAX>::new();
         for (table, id) in records {
             let place = table.likely_place(*id);
             if let Some(segment) = table.segments.get(place / SEGMENT) {

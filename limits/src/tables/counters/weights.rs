@@ -20,7 +20,7 @@ pub(crate) struct Weights {
 struct WeightEntry {
     weight: u64,
     /// The number of counters of each limit that has any, by [`Label::limit`].
-    counts: SmallVec<[(u8, u64); 2]>,
+    counts: SmallVec<(u8, u64), 2>,
     /// `None` for a deleted policy.
     domain: Option<usize>,
 }
@@ -82,7 +82,7 @@ impl Weights {
         let Some(entry) = self.of_policy.get_mut(&policy) else { return };
         self.total -= weight;
         entry.weight -= weight;
-        entry.counts.retain(|(other, count)| {
+        entry.counts.retain_mut(|(other, count)| {
             *count -= u64::from(*other == label.limit().0);
             *count > 0
         });

@@ -82,7 +82,7 @@ fn most_specific(rules: &Rules, policy: &Policy, descriptor: &Descriptor) -> (Ov
     };
     // The sort is stable, so the first among equals stays first.
     holding.sort_by_key(|(matches, ..)| std::cmp::Reverse(matches.iter().map(rank).sum::<usize>()));
-    holding.first().map(|(_, overridden, is_exempt)| (*overridden, *is_exempt)).unwrap_or_default()
+    holding.first().map_or_default(|(_, overridden, is_exempt)| (*overridden, *is_exempt))
 }
 
 /// Networks, and the `VALUES` in each.
@@ -271,7 +271,7 @@ fn valued(rules: &Rules, request: &Request) -> Vec<(Charge, Vec<String>)> {
     found
 }
 
-fn counter_of(policy: Policy, request: &Request) -> SmallVec<[CounterId; 2]> {
+fn counter_of(policy: Policy, request: &Request) -> SmallVec<CounterId, 2> {
     World::new(vec![policy]).machine.rules().match_request(request).charges.remove(0).counters
 }
 
@@ -298,7 +298,7 @@ fn same_text_divided_otherwise_is_another_counter() {
         |count_by: &[&str]| Policy { count_by: count_by.iter().map(|key| (*key).to_owned()).collect(), ..policy("p") };
     let a = client("a", 1);
     let pairs = |entries: &[(&str, &str)]| request(1, &[entries]);
-    let ids: BTreeSet<SmallVec<[CounterId; 2]>> = [
+    let ids: BTreeSet<SmallVec<CounterId, 2>> = [
         counter_of(named("ab", "c", "d"), &a),
         counter_of(named("a", "bc", "d"), &a),
         counter_of(named("a", "b", "cd"), &a),

@@ -34,7 +34,7 @@ impl Facts {
     /// Adds an override, or removes it.
     pub fn index(&mut self, policy: PolicyKey, definition: &QuotaOverride, is_added: bool) {
         let mut note = |fact: Fact| change_sum(&mut self.0, (policy, fact), 1, is_added);
-        let exponent = |number: u64| u64::BITS - number.saturating_sub(1).leading_zeros();
+        let exponent = |number: u64| number.saturating_sub(1).bit_width();
         for condition in &definition.matches {
             note(Fact::Condition);
             note(Fact::ConditionOn(digest(condition.key.as_bytes())));

@@ -112,7 +112,7 @@ fn policy_of_another_owner_refuses_the_whole_change() {
     assert_eq!(table.put(Owner::Api, &[policy("new"), policy("a")]), refused);
     assert_eq!(table.delete(Owner::Operator, "a"), refused);
     assert_eq!(table.change(&PolicyChange::ReplaceAll(Owner::Builtin, vec![changed("a")])), refused);
-    let bytes = |stored| postcard::to_stdvec(&stored).unwrap();
+    let bytes = |stored| postcard::to_vec(&stored).unwrap();
     assert_eq!(bytes(table.table.to_stored()), bytes(before));
     assert!(table.touched.is_empty());
 }

@@ -84,7 +84,7 @@ impl Variant {
 /// The variants of a counter at one instant; none if it was never used or has expired.
 #[derive(Clone, Debug)]
 pub(crate) struct Variants {
-    list: SmallVec<[Variant; 2]>,
+    list: SmallVec<Variant, 2>,
     now: ClusterTime,
 }
 
@@ -143,7 +143,7 @@ impl Variants {
 
     /// Gives each of these limits its variant, in front of the others. Returns how many they are.
     fn open(&mut self, limits: &[Applied]) -> usize {
-        let mut own: SmallVec<[Variant; 2]> = SmallVec::new();
+        let mut own: SmallVec<Variant, 2> = SmallVec::new();
         for applied in limits.iter().rev() {
             match own.iter_mut().find(|variant| variant.has_terms_of(&applied.limit)) {
                 Some(same) => same.is_overridden |= applied.is_overridden,

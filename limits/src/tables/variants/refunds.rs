@@ -42,7 +42,7 @@ impl Variants {
     /// Leaves only the hits of open reservations.
     pub fn reset(&mut self, site: &CounterSite<'_>) {
         let now = self.now;
-        self.list.retain(|variant| {
+        self.list.retain_mut(|variant| {
             let kept = variant.kept(site, now);
             variant.set_refunded(algorithm::reset(&variant.value, now, &variant.limit, kept));
             kept > 0

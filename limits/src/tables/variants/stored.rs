@@ -206,7 +206,7 @@ impl Variants {
             let moved = Variant::new(applied, algorithm::aged(&variant.value, at, own));
             (!moved.has_terms_of(own)).then_some(Variant { refunds_from: variant.refunds_from, ..moved })
         });
-        let moved: SmallVec<[Variant; 2]> = moved.collect();
+        let moved: SmallVec<Variant, 2> = moved.collect();
         self.list.retain(|variant| variant.is_overridden || !variant.has_terms_of(before));
         for variant in moved {
             self.merge(Some(variant));

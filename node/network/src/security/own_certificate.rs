@@ -3,10 +3,9 @@
 
 use std::sync::Arc;
 
-use quorate_certificates::NODE_HOST;
+use quorate_certificates::{NODE_HOST, crypto_provider};
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, Error, RootCertStore};
@@ -15,7 +14,7 @@ use rustls::{CertificateError, Error, RootCertStore};
 pub(super) fn check_for_peers(chain: &[CertificateDer<'_>], roots: Arc<RootCertStore>) -> Result<(), String> {
     let [own, intermediates @ ..] = chain else { return Ok(()) };
     as_server(own, intermediates, Arc::clone(&roots)).map_err(|error| cause(&error, "serverAuth"))?;
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::new(default_provider())).build();
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots, crypto_provider()).build();
     let result = verifier.map_err(|error| error.to_string())?.verify_client_cert(own, intermediates, UnixTime::now());
     result.map(drop).map_err(|error| cause(&error, "clientAuth"))
 }
@@ -49,7 +48,7 @@ fn as_server(
     roots: Arc<RootCertStore>,
 ) -> Result<(), Error> {
     let general = |error: &dyn ToString| Error::General(error.to_string());
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots, Arc::new(default_provider())).build();
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots, crypto_provider()).build();
     let name = ServerName::try_from(NODE_HOST).map_err(|error| general(&error))?;
     verifier
         .map_err(|error| general(&error))?

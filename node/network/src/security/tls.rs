@@ -6,9 +6,8 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use quorate_api::text::{self, decode_lossy};
-use quorate_certificates::{Identity, Issued, NODE_HOST, Part, fingerprint};
+use quorate_certificates::{Identity, Issued, NODE_HOST, Part, crypto_provider, fingerprint};
 use rustls::client::Resumption;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -125,10 +124,6 @@ impl Files {
     }
 }
 
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
-
 #[expect(clippy::needless_pass_by_value, reason = "for map_err")]
 fn message(error: impl ToString) -> String {
     error.to_string()
@@ -150,7 +145,7 @@ pub fn client_config(ca: &str, pair: Option<(String, String)>) -> Result<Arc<Cli
             .add(authority.map_err(|_| "--ca is not valid PEM")?)
             .map_err(|error| format!("--ca is not valid: {error}"))?;
     }
-    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    let builder = ClientConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions();
     let builder = builder.map_err(message)?.with_root_certificates(roots);
     Ok(Arc::new(match pair {
         None => builder.with_no_client_auth(),
@@ -201,8 +196,8 @@ impl Tls {
             return Err("ca.crt is missing or empty: nodes need it to check each other".into());
         }
         let refusal = check_for_peers(&files.chain, Arc::clone(&roots)).err();
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
-        let mut server = ServerConfig::builder_with_provider(provider())
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), crypto_provider()).build();
+        let mut server = ServerConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(message)?
             .with_client_cert_verifier(clients.map_err(message)?)
@@ -211,7 +206,7 @@ impl Tls {
         // Nodes connect rarely, and a resumed session would not show a renewed certificate.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        let mut client = ClientConfig::builder_with_provider(provider())
+        let mut client = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(message)?
             .with_root_certificates(roots)
@@ -229,12 +224,12 @@ impl Tls {
         let files = Files::parse(contents)?;
         let roots = files.roots()?;
         let refusal = check_for_clients(&files.chain, &roots).err();
-        let builder = ServerConfig::builder_with_provider(provider());
+        let builder = ServerConfig::builder_with_provider(crypto_provider());
         let builder = builder.with_safe_default_protocol_versions().map_err(message)?;
         let builder = if roots.is_empty() {
             builder.with_no_client_auth()
         } else {
-            let clients = WebPkiClientVerifier::builder_with_provider(roots, provider()).allow_unauthenticated();
+            let clients = WebPkiClientVerifier::builder_with_provider(roots, crypto_provider()).allow_unauthenticated();
             builder.with_client_cert_verifier(clients.build().map_err(message)?)
         };
         let mut server = builder.with_single_cert(files.chain.clone(), files.key.clone_key()).map_err(unusable)?;

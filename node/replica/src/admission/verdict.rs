@@ -261,7 +261,7 @@ impl Verdict {
         let charges = &repeated.as_ref().unwrap_or(&self.matched).charges;
         let limits = || charges.iter().filter_map(|charge| self.rules.policy(charge.policy)).flat_map(|it| &it.limits);
         // The descriptors of a check share their costs.
-        let mut costs: SmallVec<[_; 2]> = request.descriptors.iter().map(|descriptor| &descriptor.costs).collect();
+        let mut costs: SmallVec<_, 2> = request.descriptors.iter().map(|descriptor| &descriptor.costs).collect();
         costs.dedup();
         let units = costs.into_iter().flat_map(Costs::iter).map(|(unit, _)| unit);
         let mut unused: Vec<_> =

@@ -78,7 +78,7 @@ pub fn decode_payload(bytes: &Bytes) -> io::Result<Payload> {
         Some([PAYLOAD_VERSION, KIND_PROPOSAL]) => Ok(EntryPayload::Normal(Proposal(bytes.slice(2..)))),
         Some([PAYLOAD_VERSION, KIND_MEMBERSHIP]) => {
             let (configs, members) =
-                postcard::from_bytes(&bytes[2..]).map_err(|error| invalid(format!("membership: {error}")))?;
+                postcard::from_bytes(&bytes[2..]).map_err(|_| invalid("the membership in a log entry is damaged"))?;
             Ok(EntryPayload::Membership(membership_to_raft(configs, members)?))
         }
         Some([version, kind]) => Err(invalid(format!(
@@ -93,5 +93,5 @@ pub fn membership_to_raft(
     configs: Vec<BTreeSet<u64>>,
     members: BTreeMap<u64, Member>,
 ) -> io::Result<openraft::Membership<u64, Member>> {
-    openraft::Membership::new(configs, members).map_err(|error| invalid(format!("membership: {error}")))
+    openraft::Membership::new(configs, members).map_err(|_| invalid("the membership in a log entry is damaged"))
 }

@@ -12,7 +12,7 @@ pub(super) fn damaged(what: &str) -> io::Error {
 
 pub fn encode<T: Serialize>(value: &T) -> Bytes {
     // Encoding fails only for maps of unknown length and for custom errors, and no body has either.
-    Bytes::from(postcard::to_stdvec(value).unwrap_or_default())
+    Bytes::from(postcard::to_vec(value).unwrap_or_default())
 }
 
 /// The reverse of [`encode`].

@@ -63,7 +63,7 @@ impl Shortage<'_> {
         if self.limit.blocked.is_some() {
             return format!("The client is blocked: it has exceeded the limit {name} of {policy}; {remedy}.");
         }
-        let unit = unit.map(|unit| format!(" {unit}")).unwrap_or_default();
+        let unit = unit.map_or_default(|unit| format!(" {unit}"));
         let left = match overflow_to {
             // A prepaid plan has no allowance to speak of.
             Some(balance) if limit == 0 && remaining == 0 => {
@@ -84,7 +84,7 @@ impl Shortage<'_> {
 /// Has Envoy send this denial or refusal instead of forwarding the request.
 pub(super) async fn reply(response: Response<Body>) -> Bytes {
     let (mut head, body) = response.into_parts();
-    let body = body.collect().await.map(Collected::to_bytes).unwrap_or_default();
+    let body = body.collect().await.map_or_default(Collected::to_bytes);
     let is_denied = head.status == DENY_STATUS;
     // Envoy's default for 429 is `UNAVAILABLE`, which fits only a request without a decision.
     let is_exhausted = is_denied && head.headers.get(DECISION).is_none_or(|decision| decision != "unavailable");

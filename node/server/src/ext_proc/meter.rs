@@ -212,7 +212,7 @@ impl Meter {
         let is_complete = end == End::Complete;
         let counted = self.call.take().map(|call| call.finish(Ending { end, is_free: self.is_free }));
         let has_all_events = is_complete || self.reader.as_ref().is_some_and(|reader| reader.may_be_done());
-        let mut in_body = self.reader.take().map(|reader| reader.finish()).unwrap_or_default().into_iter();
+        let mut in_body = self.reader.take().map_or_default(|reader| reader.finish()).into_iter();
         let mut worst = None;
         let costs = self.binding.costs.iter().enumerate().filter_map(|(at, cost)| {
             let (charged, outcome) = match (&cost.source, &counted) {

@@ -37,7 +37,7 @@ pub(super) async fn audit(
     let audited = tokio::spawn(async move {
         let from = request.extensions().get::<Arc<Origin>>().map_or_else(String::new, ToString::to_string);
         let (mut parts, body) = request.into_parts();
-        let names = parts.extract::<Path<Vec<(String, String)>>>().await.map(|Path(names)| names).unwrap_or_default();
+        let names = parts.extract::<Path<Vec<(String, String)>>>().await.map_or_default(|Path(names)| names);
         let what = format!("{} {}", parts.method, parts.uri.path());
         let kind = parts.uri.path().split('/').nth(2).unwrap_or_default().to_owned();
         let state =

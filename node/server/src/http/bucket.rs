@@ -75,7 +75,7 @@ fn created(name: &str, outcome: &ClientNameOutcome) -> Response<Body> {
 
 pub(super) async fn example(State(http_state): SharedHttpState, headers: HeaderMap) -> Response<Body> {
     let since = Instant::now();
-    let text = headers.get(API_ID).map(HeaderValue::as_bytes).unwrap_or_default();
+    let text = headers.get(API_ID).map_or_default(HeaderValue::as_bytes);
     if text.is_empty() {
         return answer::error(StatusCode::UNAUTHORIZED, ErrorCode::Unauthenticated, "Api ID is required");
     }

@@ -51,7 +51,7 @@ fn to_answer(status: ClusterStatus, http_state: &HttpState) -> ClusterAnswer {
         clock_skew_seconds: member.clock_skew_ns.map(|skew| skew / 1_000_000_000),
     });
     ClusterAnswer {
-        cluster_id: status.cluster.map(|id| id.to_string()).unwrap_or_default(),
+        cluster_id: status.cluster.map_or_default(|id| id.to_string()),
         node: HexId(status.id),
         leader: status.leader.map(HexId),
         term: status.term,

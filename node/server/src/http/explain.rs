@@ -258,9 +258,9 @@ pub fn counted_entries(policy: &Policy, descriptor: &Descriptor, level: Level) -
 /// The limit that decides: of those that deny the request the one with the longest wait, else the one with the least
 /// left.
 fn summary(verdict: &Verdict, request: &Request) -> String {
-    let unit = |limit: &LimitReport<'_>| limit.unit.map(|unit| format!(" {unit}")).unwrap_or_default();
+    let unit = |limit: &LimitReport<'_>| limit.unit.map_or_default(|unit| format!(" {unit}"));
     let left = |limit: &LimitReport<'_>| {
-        let credit = limit.overflow_to.map(|name| format!(", with the credit in {name}")).unwrap_or_default();
+        let credit = limit.overflow_to.map_or_default(|name| format!(", with the credit in {name}"));
         format!("{} of {}{} left{credit}", limit.remaining, limit.limit, unit(limit))
     };
     let name = |limit: &LimitReport<'_>| format!("the limit {} of {}", limit.name, policy_ref(limit.policy));
@@ -307,7 +307,7 @@ fn summary(verdict: &Verdict, request: &Request) -> String {
                 Some(_) if limit.window.is_zero() => "; it admits the request when slots are released".to_owned(),
                 Some(Duration::ZERO) => String::new(),
                 Some(retry) => {
-                    let date = limit.reset_at.map(|date| format!(", at {date}")).unwrap_or_default();
+                    let date = limit.reset_at.map_or_default(|date| format!(", at {date}"));
                     format!("; it admits the request in {}{date}", rough(whole_seconds(retry)))
                 }
             };

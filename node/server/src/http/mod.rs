@@ -185,7 +185,7 @@ impl HttpState {
 
     /// Empty until the node has joined a cluster.
     fn cluster_id(&self) -> String {
-        self.node.identity().cluster.map(|id| id.to_string()).unwrap_or_default()
+        self.node.identity().cluster.map_or_default(|id| id.to_string())
     }
 
     /// Adds the header by which a client that knows several nodes finds the leader.

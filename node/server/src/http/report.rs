@@ -50,7 +50,7 @@ async fn charge(
         return Err(bad_request(format!("hits: {} cannot be reported; give 0 or more", check.hits)));
     }
     let id = check.id.as_ref().map(|id| text("id", id, ID_BYTES_MAX)).transpose().map_err(bad_request)?;
-    let keys = id.map(|id| request_keys(http_state, sender, &id, &check, time)).unwrap_or_default();
+    let keys = id.map_or_default(|id| request_keys(http_state, sender, &id, &check, time));
     let mut request = bounded(check).map_err(bad_request)?;
     request.descriptors.iter_mut().for_each(|descriptor| (descriptor.is_report, descriptor.time) = (true, time));
     let mut reported =

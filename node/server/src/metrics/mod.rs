@@ -242,9 +242,7 @@ fn limits(figures: &Figures) -> prometheus::Result<Vec<MetricFamily>> {
                 slots.with_label_values(&[&policy_ref(&policy.name), &limit.name]).set(number(in_use));
                 String::new()
             }
-            _ => {
-                quorate_api::Duration::from_nanos(limit.window_ns).map(|window| window.to_string()).unwrap_or_default()
-            }
+            _ => quorate_api::Duration::from_nanos(limit.window_ns).map_or_default(|window| window.to_string()),
         };
         gauge.with_label_values(&[&policy_ref(&policy.name), &limit.name, &window]).set(number(limit.capacity()));
     }

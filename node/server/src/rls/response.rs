@@ -22,7 +22,7 @@ const OUT_OF_RANGE: &str = "11";
 /// The response with a decision. The status of each descriptor reports its tightest limit, and leaves out soft limits and policies in
 /// shadow mode.
 pub(super) fn decided(verdict: &Verdict, descriptors: usize) -> RateLimitResponse {
-    let mut tightest: SmallVec<[Option<LimitReport<'_>>; 2]> = SmallVec::from_elem(None, descriptors);
+    let mut tightest: SmallVec<Option<LimitReport<'_>>, 2> = std::iter::repeat_n(None, descriptors).collect();
     for limit in verdict.quotas().filter(LimitReport::is_enforced) {
         if let Some(kept) = tightest.get_mut(limit.descriptor)
             && kept.as_ref().is_none_or(|kept| is_tighter(&limit, kept))

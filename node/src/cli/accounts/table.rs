@@ -56,7 +56,7 @@ fn row(period: &PeriodAnswer, overflows: &Overflows) -> Vec<String> {
 pub(super) fn figures(figures: &FiguresAnswer) -> String {
     let FiguresAnswer { limit, granted, used, drawn, reserved, .. } = figures;
     let reserved = if *reserved > 0 { format!(" and reserved {reserved}") } else { String::new() };
-    let drawn = drawn.filter(|drawn| *drawn > 0).map(|drawn| format!(", drawn {drawn}")).unwrap_or_default();
+    let drawn = drawn.filter(|drawn| *drawn > 0).map_or_default(|drawn| format!(", drawn {drawn}"));
     format!("used {used}{reserved} of {}{drawn}", i128::from(*limit) + i128::from(*granted))
 }
 
@@ -114,7 +114,7 @@ pub(super) fn event(event: &EventAnswer) -> String {
     } else {
         format!("reached {threshold} %")
     };
-    let drawn = period.drawn.map(|drawn| format!(", and {drawn} drawn from credit")).unwrap_or_default();
+    let drawn = period.drawn.map_or_default(|drawn| format!(", and {drawn} drawn from credit"));
     let effect = match cut_off {
         Some(true) => "; cut off",
         Some(false) if *threshold >= 100 => "; not cut off",

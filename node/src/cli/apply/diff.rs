@@ -234,7 +234,7 @@ impl<'a, D: Document> Changes<'a, D> {
         let mut lines = Vec::new();
         for change in &self.changed {
             lines.push(change.line());
-            let [before, after] = [change.before, change.after].map(|object| object.map(fields).unwrap_or_default());
+            let [before, after] = [change.before, change.after].map(|object| object.map_or_default(fields));
             let mut paths: Vec<_> =
                 before.keys().chain(after.keys().filter(|path| !before.contains_key(*path))).collect();
             paths.sort();

@@ -127,7 +127,7 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<(), Failure> {
         overrides: changed_lines(overrides_before.is_some(), &override_changes, prune),
         bindings: changed_lines(bindings_before.is_some(), &binding_changes, prune),
     };
-    let batches = Some(&override_changes).filter(|_| has_overrides && (overrides_before.is_some() || !fits_set));
+    let batches = (has_overrides && (overrides_before.is_some() || !fits_set)).then_some(&override_changes);
     let of_node = write(&server, set, batches, &lines).await?;
     if policies_before.is_none() {
         // Only the node could compare the files with the policies in force.

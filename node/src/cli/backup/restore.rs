@@ -131,7 +131,7 @@ fn write_report(path: &Path, file: &Location, header: &Header, cluster: &str) {
 
 async fn into_node(file: &Location, server: &Server, args: &RestoreArgs) -> Result<(Header, RestoreAnswer), Failure> {
     let progress = Progress::of(format!("restoring {file} into {server}"));
-    let pause = args.lock_pause.map(|pause| format!("&lockPause={pause}")).unwrap_or_default();
+    let pause = args.lock_pause.map_or_default(|pause| format!("&lockPause={pause}"));
     let mut pieces = file.read().await?;
     let mut reader = Reader::without_state();
     let mut unsent = BytesMut::new();

@@ -18,6 +18,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
     HttpService,
 };
+use quorate_certificates::crypto_provider;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::s3_proxy::Proxy;
@@ -48,7 +49,7 @@ impl Connector {
     pub fn new(proxy: Option<Proxy>) -> Result<Self, rustls::Error> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let tls = ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();
@@ -68,7 +69,7 @@ impl Connector {
 
     /// The kind of the error determines whether the library retries.
     fn failed(&self, error: &legacy::Error, route: &str) -> HttpError {
-        let retry = || self.retries.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let retry = || self.retries.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         let kind = if error.is_connect() {
             retry().map_or(HttpErrorKind::Unknown, |_| HttpErrorKind::Connect)
         } else {
@@ -76,7 +77,7 @@ impl Connector {
         };
         // Only the innermost error says what has happened.
         let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-        HttpError::new(kind, io::Error::other(causes.last().map(ToString::to_string).unwrap_or_default() + route))
+        HttpError::new(kind, io::Error::other(causes.last().map_or_default(ToString::to_string) + route))
     }
 }
 

@@ -104,7 +104,7 @@ fn limits(policy: &PolicyDocument) -> String {
             (None, None) if limit.algorithm == Algorithm::Balance => format!("a balance of {amount}"),
             (None, None) => format!("{amount} at once"),
         };
-        let text = text + &limit.block_for.map(|time| format!(" (then blocked for {time})")).unwrap_or_default();
+        let text = text + &limit.block_for.map_or_default(|time| format!(" (then blocked for {time})"));
         if limit.soft { text + " (soft)" } else { text }
     });
     let limits: Vec<_> = limits.collect();

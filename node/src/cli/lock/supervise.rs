@@ -141,7 +141,7 @@ impl<'a> Supervisor<'a> {
             .owner(args.owner.clone().unwrap_or_else(own))
             .ttl(self.ttl)
             .wait(args.wait.map_or(Duration::MAX, duration))
-            .delay(args.lock_delay.map(duration).unwrap_or_default())
+            .delay(args.lock_delay.map_or_default(duration))
             .permits(args.permits)
             .on_notice(move |notice| messages.say(describe(&name, notice)));
         self.unless_signaled(request.into_future()).await?.map_err(|error| {

@@ -24,7 +24,7 @@ impl Panics {
         let report = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             report(info);
-            let at = info.location().map(ToString::to_string).unwrap_or_default();
+            let at = info.location().map_or_default(ToString::to_string);
             watching.note(&at, info.payload_as_str().unwrap_or("without a message"));
         }));
         panics

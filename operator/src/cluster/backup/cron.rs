@@ -1,7 +1,7 @@
 //! When a `CronJob` starts its Jobs. Pure. It follows Kubernetes' parser, `robfig/cron` 3.0.1, because cron libraries
 //! differ from that in the numbers of weekdays, in steps, and in how the two kinds of days combine.
 
-use k8s_openapi::jiff::tz::TimeZone;
+use jiff::tz::TimeZone;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
@@ -58,7 +58,7 @@ impl Schedule {
         let end = time.checked_add(SEARCHED).ok()?;
         let mut next = Timestamp::from_second((time.as_second().div_euclid(60) + 1) * 60).ok()?;
         while next < end {
-            let local = zone.to_datetime(next);
+            let local = zone.to_datetime(jiff::Timestamp::from_second(next.as_second()).ok()?);
             let days = [day.has(local.day()), weekday.has(local.weekday().to_sunday_zero_offset())];
             let is_day = if day.is_wildcard || weekday.is_wildcard { days == [true; 2] } else { days.contains(&true) };
             let is_hour = is_day && month.has(local.month()) && hour.has(local.hour());
@@ -123,7 +123,7 @@ fn milliseconds(mut text: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use k8s_openapi::jiff::tz::TimeZoneDatabase;
+    use jiff::tz::TimeZoneDatabase;
 
     use super::*;
 

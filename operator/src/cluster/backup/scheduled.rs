@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use jiff::tz::TimeZoneDatabase;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::tz::TimeZoneDatabase;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use quorate_crds::cluster_backup::BackupStatus;

@@ -30,7 +30,7 @@ impl Evaluation<'_> {
     pub(super) fn unhealthy_member(&self) -> Option<Problem> {
         let member = self.state.members().find(|member| !member.healthy() && !self.is_excused(member))?;
         let pod = self.desired.names.ordinal_of_pod(&member.name).and_then(|ordinal| self.state.pods.get(&ordinal));
-        let place = pod.and_then(|pod| pod.machine.as_ref()).map(|name| format!(" on node {name}")).unwrap_or_default();
+        let place = pod.and_then(|pod| pod.machine.as_ref()).map_or_default(|name| format!(" on node {name}"));
         let symptom = if member.reachable { "lags behind" } else { "is unreachable" };
         let what = format!("member {}{place} {symptom}", member.name);
         Some(self.problem(Reason::MemberUnhealthy, what).about(&member.name))

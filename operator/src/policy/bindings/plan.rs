@@ -110,7 +110,7 @@ impl BindingPlanner<'_> {
         plan: &mut BindingPlan,
     ) -> BTreeMap<PolicyName, Rejection> {
         let mut kept = self.kept_routes(valid, &plan.delete);
-        let stored_size = |name: &PolicyName| self.stored.own(name).map(|row| row.size).unwrap_or_default();
+        let stored_size = |name: &PolicyName| self.stored.own(name).map_or_default(|row| row.size);
         let mut shares = Shares::of_bindings(&self.stored.usage);
         for name in &plan.delete {
             // Shrinking is never refused.

@@ -4,9 +4,8 @@
 
 use std::sync::Arc;
 
-use quorate_certificates::{Identity, Issued, Part};
+use quorate_certificates::{Identity, Issued, Part, crypto_provider};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -63,7 +62,7 @@ impl NodeFiles<'_> {
             let why = "the BackendTLSPolicy has CAs that the operator cannot read; put them into a ConfigMap or Secret";
             return Verdict::Unknown(why.to_owned());
         };
-        let algorithms = default_provider().signature_verification_algorithms.all;
+        let algorithms = crypto_provider().signature_verification_algorithms.all;
         match verify_server_cert_signed_by_trust_anchor(&own, &roots(&trusted), &chain[1..], now, algorithms) {
             Ok(()) => Verdict::Accepted(()),
             Err(error) if is_outdated(&error) => Verdict::Refused(OUTDATED.to_owned()),
@@ -83,8 +82,7 @@ impl NodeFiles<'_> {
             return Verdict::Unknown("the Secret of the Gateway's client certificate has no tls.crt".to_owned());
         };
         let roots = Arc::new(roots(&certificates(self.authorities)));
-        let Ok(verifier) = WebPkiClientVerifier::builder_with_provider(roots, Arc::new(default_provider())).build()
-        else {
+        let Ok(verifier) = WebPkiClientVerifier::builder_with_provider(roots, crypto_provider()).build() else {
             // Nodes without a CA ask for no certificate.
             return Verdict::Accepted(None);
         };

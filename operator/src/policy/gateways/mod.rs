@@ -175,7 +175,7 @@ impl GatewayReconciler<'_> {
             let read = self.secrets.get(&key);
             let secrets = read.and_then(|(.., secrets)| secrets.clone());
             // Only clusters with bindings need it.
-            let pods = read.map(|_| PodsWithTls::of(&cache.pods_serve_tls(&key))).unwrap_or_default();
+            let pods = read.map_or_default(|_| PodsWithTls::of(&cache.pods_serve_tls(&key)));
             (key, ClusterFacts { admission: Admission::of(&resource), resource, secrets, pods })
         });
         let mut clusters: HashMap<_, _> = facts.collect();

@@ -51,7 +51,7 @@ impl Outcome {
     }
 
     pub fn of_delivery(binding: &BindingSummary, delivery: &Delivery) -> Self {
-        let cluster = binding.cluster.as_ref().map(ToString::to_string).unwrap_or_default();
+        let cluster = binding.cluster.as_ref().map_or_default(ToString::to_string);
         match delivery {
             Delivery::Rejected { rejection, has_previous } => {
                 let kept = if *has_previous { ". The previous version stays in force" } else { "" };
@@ -101,7 +101,7 @@ impl Outcome {
 
     fn findings(&self, binding: &BindingSummary, warnings: &str) -> [Finding; 2] {
         let own = |status| (status, self.reason, self.text());
-        let cluster = binding.cluster.as_ref().map(ToString::to_string).unwrap_or_default();
+        let cluster = binding.cluster.as_ref().map_or_default(ToString::to_string);
         let valid = (True, Reason::Accepted, format!("RateLimitCluster {cluster} accepts the binding{warnings}"));
         let (accepted, enforced) = match self.reason {
             Reason::OnEveryMember => (valid, own(True)),
@@ -149,7 +149,7 @@ pub fn binding_status(
         let ancestor_ref =
             AncestorRef { group: group.unwrap_or_default(), kind, name, namespace: Some(namespace), section_name };
         let before = current.ancestors.iter().find(|before| before.ancestor_ref == ancestor_ref);
-        let conditions = before.map(|before| before.conditions.clone()).unwrap_or_default();
+        let conditions = before.map_or_default(|before| before.conditions.clone());
         let conditions = updated(conditions, &outcome.findings(binding, ""));
         AncestorStatus { ancestor_ref, controller_name: CONTROLLER_NAME.to_owned(), conditions }
     };

@@ -298,7 +298,7 @@ impl OverrideReconciler {
         if *parent != Parent::Elsewhere {
             self.retained.release(name);
         }
-        let twins = self.stored.as_ref().map(|stored| stored.twins(name)).unwrap_or_default();
+        let twins = self.stored.as_ref().map_or_default(|stored| stored.twins(name));
         let definition = |twin| inputs.cache.overrides().get(twin)?.content.as_ref().ok()?.definition();
         let definitions: Vec<_> = twins.iter().filter_map(definition).collect();
         if !twins.is_empty() {

@@ -165,15 +165,14 @@ impl StoredOverrides {
     }
 
     pub fn expected(&self, namespace: &str) -> NamespaceTotals {
-        self.namespaces.get(namespace).map(|it| it.expected).unwrap_or_default()
+        self.namespaces.get(namespace).map_or_default(|it| it.expected)
     }
 
     /// The namespaces about which the cluster reports something else than expected, and what it reports.
     pub fn differing(&self, digests: &OverrideDigests) -> Vec<(String, NamespaceTotals)> {
         let namespaces: BTreeSet<_> = digests.namespaces.keys().chain(self.namespaces.keys()).collect();
-        let reported = namespaces
-            .into_iter()
-            .map(|it| (it, digests.namespaces.get(it).map(NamespaceTotals::of).unwrap_or_default()));
+        let reported =
+            namespaces.into_iter().map(|it| (it, digests.namespaces.get(it).map_or_default(NamespaceTotals::of)));
         reported.filter(|(it, totals)| self.expected(it) != *totals).map(|(it, totals)| (it.clone(), totals)).collect()
     }
 

@@ -89,7 +89,7 @@ pub fn policy_status(
         limits: Some(policy.limits.clone()).filter(|text| !text.is_empty()),
         // The number of denied requests stays valid even if the cluster no longer has the policy.
         denied_requests: current.and_then(|status| status.denied_requests),
-        conditions: current.map(|status| status.conditions.clone()).unwrap_or_default(),
+        conditions: current.map_or_default(|status| status.conditions.clone()),
         ..QuotaPolicyStatus::default()
     };
     if let PolicyState::Accepted { revision, members } = state {
@@ -149,7 +149,7 @@ fn edit_warnings(policy: &PolicySummary) -> Vec<StatusWarning> {
 }
 
 fn findings(policy: &PolicySummary, state: &PolicyState<'_>) -> [Finding; 2] {
-    let cluster = &policy.cluster.as_ref().map(ToString::to_string).unwrap_or_default();
+    let cluster = &policy.cluster.as_ref().map_or_default(ToString::to_string);
     let (accepted, enforced) = match state {
         PolicyState::Rejected { rejection, previous } => {
             let kept = match previous {

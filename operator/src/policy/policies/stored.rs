@@ -97,7 +97,7 @@ impl StoredPolicies {
 
     /// The size of the operator's policy of this name; zero if there is none.
     pub fn size(&self, name: &PolicyName) -> PolicySize {
-        self.own(name).map(|policy| policy.size).unwrap_or_default()
+        self.own(name).map_or_default(|policy| policy.size)
     }
 
     /// The owner of this policy, unless that is the operator.
@@ -147,7 +147,7 @@ impl StoredPolicies {
 
     fn set(&mut self, name: &PolicyName, policy: Option<StoredPolicy>) {
         let old = self.size(name);
-        let new = policy.as_ref().map(|policy| policy.size).unwrap_or_default();
+        let new = policy.as_ref().map_or_default(|policy| policy.size);
         self.usage.replace(&name.namespace, old, new);
         match policy {
             Some(policy) => self.own.insert(name.clone(), policy),

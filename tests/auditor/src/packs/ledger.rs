@@ -173,7 +173,7 @@ impl Ledger {
     /// Credit pays for the oldest use first, so a balance's debt goes to the months that drew last. A month that was final keeps
     /// its part.
     pub fn divide_debt(&mut self, balance: RowKey, mut debt: i64, is_final: impl Fn(RowKey) -> bool) {
-        let drawing = Some(self.month_key(balance.org, None)).filter(|_| balance.name == self.offer.packs);
+        let drawing = (balance.name == self.offer.packs).then_some(self.month_key(balance.org, None));
         let mut months: Vec<_> = self.months.iter_mut().filter(|(key, _)| key.org == balance.org).collect();
         months.sort_by_key(|(key, _)| (Some(**key) == drawing, key.end, key.name != MONTHLY_NAMES[0]));
         for (key, month) in months.into_iter().rev() {

@@ -28,7 +28,7 @@ fn other_name(names: [Name; 2], name: Name) -> Name {
 impl Year {
     pub(super) fn deal(&mut self, org: Org, deal: Option<OwnAllowance>) {
         let expiry = deal.map(|deal| deal.expires).filter(|expiry| *expiry != NEVER);
-        let until = expiry.map(|expiry| format!(" until {}", calendar::format(expiry))).unwrap_or_default();
+        let until = expiry.map_or_default(|expiry| format!(" until {}", calendar::format(expiry)));
         self.note(&format!("the deal of {org} is {:?}{until}", deal.map(|deal| deal.limit)));
         self.replace_deal(org, deal);
         self.audit_rows(None);
@@ -115,7 +115,7 @@ impl Year {
         self.api.driver.restore(&backup);
         let figures = |month: &Month| (month.spent, month.granted);
         for (key, month) in &self.ledger.months {
-            if figures(month) != ledger.months.get(key).map(figures).unwrap_or_default() {
+            if figures(month) != ledger.months.get(key).map_or_default(figures) {
                 self.lost_ends.insert(key.end);
             }
         }

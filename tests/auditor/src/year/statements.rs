@@ -83,7 +83,7 @@ impl Year {
 
     fn audit_ended_row(&mut self, row: &Row, complete: bool) {
         let page = self.ledger.find(row).map(|page| &self.ledger.pages[page]);
-        let noted = page.map(|page| page.period.figures).unwrap_or_default();
+        let noted = page.map_or_default(|page| page.period.figures);
         let is_right = Figures::of(row) == noted;
         self.findings.require(Sentence::BilledOnce, is_right, || {
             format!("{row} until {}, but the ledger has {noted:?}", row.json["end"])

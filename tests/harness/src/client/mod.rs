@@ -176,7 +176,7 @@ impl Client {
         for certificate in CertificateDer::pem_slice_iter(authorities.as_bytes()) {
             roots.add(certificate.expect("certificates in PEM")).expect("a valid authority");
         }
-        self.tls = Some(Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth()));
+        self.tls = Some(Arc::new(crate::tls::client_config(roots)));
         self
     }
 

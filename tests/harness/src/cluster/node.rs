@@ -274,7 +274,7 @@ impl Node {
 
     /// Everything that the node has logged since the cluster was built.
     pub fn log(&self) -> String {
-        std::fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+        std::fs::read(&self.log).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 
     /// Waits until the [log](Self::log) contains `text`, and returns it. A line can be written after the response.

@@ -69,7 +69,7 @@ pub fn split_words(command: &str) -> Vec<String> {
     let mut words: Vec<String> = vec![];
     for (number, piece) in command.split('\'').enumerate() {
         if number % 2 == 1 {
-            words.last_mut().map(|word| word.push_str(piece)).unwrap_or_default();
+            words.last_mut().map_or_default(|word| word.push_str(piece));
             continue;
         }
         for (place, word) in piece.split(' ').enumerate() {

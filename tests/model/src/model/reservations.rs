@@ -327,7 +327,7 @@ impl Model {
             ensure(leased.hits <= left / 2, "a lease takes more than half", || format!("{leased:?} of {left}"))?;
         }
         let request = SlotRequest { id: lease.reservation, place: lease.reservation.0, slots: 0 };
-        let counters = self.decided(&charges, Some(request).filter(|_| hits > 0), &leased.decision)?;
+        let counters = self.decided(&charges, (hits > 0).then_some(request), &leased.decision)?;
         if hits > 0 {
             let mut reservation = self.reservation(counters, 0, leased.ttl_ns);
             reservation.parts.iter_mut().for_each(|part| part.on_expiry = OnExpiry::Keep);

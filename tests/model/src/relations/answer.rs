@@ -42,10 +42,10 @@ pub fn period(period: &AccountPeriod) -> String {
     let AccountPeriod { client, name, unit, start, end, limit, granted, used, reserved, is_final, .. } = period;
     // Which keys are remembered depends on the overrides of other clients, and the name of an override on its form.
     let plan = period.terms.as_ref().map(|terms| (terms.plan_limit, if terms.soft { "soft" } else { "hard" }));
-    let drawn = period.drawn().map(|drawn| format!(", {drawn} drawn")).unwrap_or_default();
-    let overdrawn = period.overdrawn().map(|amount| format!(", {amount} overdrawn")).unwrap_or_default();
+    let drawn = period.drawn().map_or_default(|drawn| format!(", {drawn} drawn"));
+    let overdrawn = period.overdrawn().map_or_default(|amount| format!(", {amount} overdrawn"));
     let retired = if period.is_retired { ", retired" } else { "" };
-    let (end, state) = (end.map(|end| end.to_string()).unwrap_or_default(), if *is_final { ", final" } else { "" });
+    let (end, state) = (end.map_or_default(|end| end.to_string()), if *is_final { ", final" } else { "" });
     format!(
         "{client:?} {name} {start} to {end}: {used} + {reserved} of {limit} + {granted} {unit:?} on {plan:?}{drawn}{overdrawn}{state}{retired}"
     )

@@ -35,7 +35,7 @@ impl Display for Asking<'_> {
                 descriptor.limit.map(|it| format!(" with its own limit of {} in {}", it.hits, Span(it.window_ns)));
             let (hits, costs) = (descriptor.hits.unwrap_or(self.0.hits), costs(&descriptor.costs));
             let report = if descriptor.is_report { " as a report" } else { "" };
-            let time = descriptor.time.map(|time| format!(" of {}", time.date())).unwrap_or_default();
+            let time = descriptor.time.map_or_default(|time| format!(" of {}", time.date()));
             format!("{hits} hits{costs} for {values}{}{report}{time}", given.unwrap_or_default())
         });
         f.write_str(&joined(descriptors, " and "))
@@ -80,7 +80,7 @@ fn sentence(step: &Step) -> String {
         Step::Report(name, request) => format!("report #{name}: {}", Asking(request)),
         Step::Reset(request) => format!("reset {}", Asking(request).to_string().replace("0 hits for ", "")),
         Step::Reserve { name, request, ttl_ns, owner, has_id, partial } => {
-            let owner = owner.as_ref().map(|owner| format!(", owner {owner}")).unwrap_or_default();
+            let owner = owner.as_ref().map_or_default(|owner| format!(", owner {owner}"));
             let (id, partial) = (if *has_id { ", with id" } else { "" }, if *partial { ", partial" } else { "" });
             format!("reserve #{name}: {}, ttl {}{owner}{id}{partial}", Asking(request), Span(*ttl_ns))
         }
@@ -156,7 +156,7 @@ fn limits(limits: &[Limit]) -> String {
         }
         None => format!("{name} = {algorithm:?} {limit} in {}", Span(*window_ns)),
     };
-    let unit = |it: &Limit| it.unit.as_ref().map(|unit| format!(" of {unit}")).unwrap_or_default();
+    let unit = |it: &Limit| it.unit.as_ref().map_or_default(|unit| format!(" of {unit}"));
     let block =
         |it: &Limit| if it.block_ns > 0 { format!(" blocking for {}", Span(it.block_ns)) } else { String::new() };
     joined(

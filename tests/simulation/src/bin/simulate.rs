@@ -36,7 +36,7 @@ struct VirtualTime;
 
 impl FormatTime for VirtualTime {
     fn format_time(&self, w: &mut Writer<'_>) -> std::fmt::Result {
-        let now = SimInstant::try_now().map(SimInstant::elapsed_since_start).unwrap_or_default();
+        let now = SimInstant::try_now().map_or_default(SimInstant::elapsed_since_start);
         write!(w, "{:>10.6}", now.as_secs_f64())
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::base::codec::{self, take, take_kind, take_number};
+use crate::base::codec::{self, TakeResult, take, take_kind, take_number};
 use crate::base::time::ClusterTime;
 use crate::log::command::CounterId;
 use crate::log::decoding::{take_keys, take_long_number, take_or_default};
@@ -85,7 +85,7 @@ pub(super) struct History {
 
 /// Every decision reads a head, and the derived decoder would take three times as long.
 #[inline(always)]
-fn take_head(bytes: &mut &[u8], total: u64) -> postcard::Result<Head> {
+fn take_head(bytes: &mut &[u8], total: u64) -> TakeResult<Head> {
     Ok(Head {
         book: take_long_number(bytes)?,
         serial: take_long_number(bytes)?,
@@ -99,7 +99,7 @@ fn take_head(bytes: &mut &[u8], total: u64) -> postcard::Result<Head> {
     })
 }
 
-fn take_history(bytes: &mut &[u8]) -> postcard::Result<History> {
+fn take_history(bytes: &mut &[u8]) -> TakeResult<History> {
     let (client, older): (ClientValues, Vec<StoredTally>) = take(bytes)?;
     let mut older: Vec<_> = older.into_iter().map(StoredTally::into_tally).collect();
     if !bytes.is_empty() {

@@ -51,7 +51,7 @@ impl ListedStint {
 }
 
 /// In the order in which they count.
-pub(super) type Stints = SmallVec<[ListedStint; 2]>;
+pub(super) type Stints = SmallVec<ListedStint, 2>;
 
 /// The position of the stint that takes the next charge under a plan. Adds that stint if necessary. `covered` is the sum
 /// before the first stint.
@@ -91,10 +91,10 @@ fn shorten(stints: &mut Stints, mut covered: Covered) {
         covered = run.iter().map(ListedStint::settled_part).fold(covered, Covered::with);
         match composed.filter(|composed| composed.len() < run.len()) {
             Some(composed) => shorter.extend(composed.into_iter().map(ListedStint::unreserved)),
-            None => shorter.extend_from_slice(run),
+            None => shorter.extend(run),
         }
     }
-    shorter.extend_from_slice(rest);
+    shorter.extend(rest);
     *stints = shorter;
 }
 
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn changes_to_a_plan_that_is_used_up_keep_their_order() {
-        let mut stints = Stints::from_slice(&[ListedStint { stint: PlanStint::default(), reserved: OPEN }]);
+        let mut stints = Stints::from([ListedStint { stint: PlanStint::default(), reserved: OPEN }]);
         for plan in [100_000, 1000].repeat(200) {
             let position = place(&mut stints, plan, Covered { amount: 1000, highest_plan: 1000 });
             stints[position].stint.total += 1;

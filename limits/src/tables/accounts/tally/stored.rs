@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{Tally, saturated};
-use crate::base::codec::{take, take_number};
+use crate::base::codec::{TakeResult, take, take_number};
 use crate::log::decoding::{take_long_number, take_or_default};
 use crate::log::spending::AccountKeys;
 use crate::tables::accounts::announced::AnnouncedThresholds;
@@ -145,7 +145,7 @@ pub fn serialize_newest<S: Serializer>(newest: &Tally, serializer: S) -> Result<
 }
 
 #[inline(always)]
-pub fn take_terms(bytes: &mut &[u8]) -> postcard::Result<StoredTerms> {
+pub fn take_terms(bytes: &mut &[u8]) -> TakeResult<StoredTerms> {
     Ok(StoredTerms {
         soft: take(bytes)?,
         has_soft_overage: take_or_default(bytes)?,
@@ -157,7 +157,7 @@ pub fn take_terms(bytes: &mut &[u8]) -> postcard::Result<StoredTerms> {
 }
 
 /// `word` is the counter's second word.
-pub fn take_newest(bytes: &mut &[u8], word: u64) -> postcard::Result<Tally> {
+pub fn take_newest(bytes: &mut &[u8], word: u64) -> TakeResult<Tally> {
     Ok(StoredTally {
         number: take_number(bytes)?,
         start: take_long_number(bytes)?,

@@ -54,7 +54,7 @@ impl<'a, P: Platform> Waiter<'a, P> {
     pub fn new(limiter: &'a Limiter<P>, request: &'a Request, unmatched: &'a UnmatchedAttempt, wait: Duration) -> Self {
         let UnmatchedAttempt { ref attempt, nonce } = *unmatched;
         let id = attempt.reserve.map(|reserve| reserve.reservation);
-        let called = id.map(|id| limiter.waiters.call(id)).unwrap_or_default();
+        let called = id.map_or_default(|id| limiter.waiters.call(id));
         let awaited = id.map(|id| Awaited::Slots { reservation: id, place: attempt.key.map_or(id.0, |key| key.id) });
         let client = awaited.map(|awaited| limiter.waiting_client(awaited));
         Self { limiter, request, attempt, nonce, began: P::now(), wait, place: None, called, client }

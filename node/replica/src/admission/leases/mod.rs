@@ -88,7 +88,7 @@ type LeaseStates<P> = BTreeMap<u128, LeaseState<P>>;
 /// What the node knows of one combination of counters.
 struct LeaseState<P: Platform> {
     revision: u64,
-    charges: SmallVec<[Charge; 1]>,
+    charges: SmallVec<Charge, 1>,
     lease: Option<Lease<P>>,
     /// The lease that is being taken.
     taking: Option<ReservationId>,
@@ -110,7 +110,7 @@ struct Lease<P: Platform> {
     /// How long the host had been suspended then. The clock does not count that time, but the cluster does.
     suspended: Duration,
     /// The state of the limits when all hits are used.
-    limits: SmallVec<[LimitState; 2]>,
+    limits: SmallVec<LimitState, 2>,
 }
 
 impl<P: Platform> Lease<P> {

@@ -28,7 +28,7 @@ const PACE: Pace = Pace { gap_per_kib: Duration::from_millis(2), large_max: LARG
 const FOLLOWED_FOR: Duration = Duration::from_secs(10);
 
 /// One for each command. Most callers have a single one.
-pub type Outcomes = SmallVec<[Outcome; 1]>;
+pub type Outcomes = SmallVec<Outcome, 1>;
 
 type Reply = oneshot::Sender<Result<Outcomes, UnavailableReason>>;
 pub type PendingOutcomes = oneshot::Receiver<Result<Outcomes, UnavailableReason>>;

@@ -180,7 +180,7 @@ impl<P: Platform> Usage<P> {
 
     pub fn traffic(&self) -> TrafficAnswer {
         let unmatched = self.unmatched.lock().counts();
-        let decision_times = self.decision_seconds.get().map(decision_times::summed).unwrap_or_default();
+        let decision_times = self.decision_seconds.get().map_or_default(decision_times::summed);
         TrafficAnswer { unmatched, decision_times }
     }
 

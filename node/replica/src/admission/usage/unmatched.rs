@@ -101,9 +101,9 @@ impl<P: Platform> UnmatchedShapes<P> {
     }
 }
 
-fn keys_of(request: &Request) -> SmallVec<[&str; 8]> {
+fn keys_of(request: &Request) -> SmallVec<&str, 8> {
     let entries = request.descriptors.iter().flat_map(|descriptor| &descriptor.entries);
-    let mut keys: SmallVec<[&str; 8]> = entries.map(|(key, _)| bounded(key)).collect();
+    let mut keys: SmallVec<&str, 8> = entries.map(|(key, _)| bounded(key)).collect();
     keys.sort_unstable();
     keys.dedup();
     keys.truncate(KEYS_MAX);

@@ -126,7 +126,7 @@ impl ModelCall {
 
     pub fn finish(mut self, ending: Ending) -> Counted {
         let has_response = self.reader.is_some();
-        let reading = self.reader.take().map(|reader| reader.finish(ending.end == End::Complete)).unwrap_or_default();
+        let reading = self.reader.take().map_or_default(|reader| reader.finish(ending.end == End::Complete));
         let basis = self.basis(&reading, ending, has_response);
         let is_blank = reading.is_blank();
         let Reading { mut own, mut of_steps, .. } = reading;

@@ -87,8 +87,8 @@ impl ModelRequest {
         let bounded = |name: &str| name[..name.floor_char_boundary(MODEL_BYTES_MAX)].to_owned();
         let of_gemini = gemini_model(path);
         let model = bedrock_model(path).or(of_gemini.filter(|_| endpoint == Endpoint::Embeddings));
-        let model = model.map(bounded).unwrap_or_default();
-        let default_model = of_gemini.map(bounded).unwrap_or_default();
+        let model = model.map_or_default(bounded);
+        let default_model = of_gemini.map_or_default(bounded);
         Some(Self { endpoint, is_compressed: !headers.is_plain(), is_signed, model, default_model })
     }
 

@@ -73,8 +73,8 @@ pub(super) async fn list(
         next: scan.next.map(|cursor| cursor.to_string()),
         adjustments: scan.of_client().map(adjustments),
         complete: verdict.map(Completeness::is_complete),
-        pending: verdict.map(pending_sentences).unwrap_or_default(),
-        lost: verdict.map(lost_sentences).unwrap_or_default(),
+        pending: verdict.map_or_default(pending_sentences),
+        lost: verdict.map_or_default(lost_sentences),
     };
     Ok(with_headers(answer::json(StatusCode::OK, &list), verdict))
 }

@@ -42,7 +42,7 @@ pub(super) async fn explain(http_state: &HttpState, sender: &Sender, question: &
     match http_state.node.limiter().binding(&wanted, DECISION_DEADLINE).await {
         Ok(BindingLookup::Found(binding)) if sender.check_domain(&binding.domain).is_ok() => {
             let given = question.entries[..at].iter().chain(&question.entries[at + 1..]).collect();
-            let route = Some(value.as_str()).filter(|_| key == "route");
+            let route = (key == "route").then_some(value.as_str());
             Some(explain_found(http_state, sender, question, &binding, &GivenValues { given, route }).await)
         }
         Ok(_) if is_key => None,

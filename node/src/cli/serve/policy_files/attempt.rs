@@ -53,7 +53,7 @@ async fn propose_set(node: &Node<Tokio>, files: PolicyFiles, binding_change: Bin
     let limiter = node.limiter();
     let policies = files.policies.len();
     let overrides = files.overrides.len();
-    let bindings = Some(files.bindings.len()).filter(|_| !binding_change.is_empty());
+    let bindings = (!binding_change.is_empty()).then_some(files.bindings.len());
     let outcome = match limiter.plan_overrides(Owner::Files, files.overrides, true, CHANGE_DEADLINE).await {
         Ok(Ok(change)) => limiter.change_set(files.policies, true, change, binding_change, CHANGE_DEADLINE).await,
         Ok(Err(refusal)) => Ok(Err(SetRefusal::Overrides(refusal))),

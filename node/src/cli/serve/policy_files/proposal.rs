@@ -124,7 +124,7 @@ impl Proposal {
             return Ok(None);
         }
         let read = read_policies(&[&self.path], false);
-        let endings = self.content.map(|_| Endings::read(&self.path, &self.loaded.lock())).unwrap_or_default();
+        let endings = self.content.map_or_default(|_| Endings::read(&self.path, &self.loaded.lock()));
         if has_changed() { Ok(None) } else { read.map(|files| Some((files, endings))) }
     }
 

@@ -103,7 +103,7 @@ impl OverrideContent {
     pub fn texts(&self) -> OverrideTexts {
         match &self.large {
             Some(large) => large.texts.clone(),
-            None => self.definition().as_ref().map(OverrideTexts::of).unwrap_or_default(),
+            None => self.definition().as_ref().map_or_default(OverrideTexts::of),
         }
     }
 }
@@ -194,7 +194,7 @@ impl Summary for OverrideSummary {
 
     fn new(resource: &OverrideObject) -> Self {
         let name = name_of(&resource.metadata);
-        let policy = Some(&resource.spec.policy_ref.name).filter(|_| resource.has_read("spec.policyRef"));
+        let policy = resource.has_read("spec.policyRef").then_some(&resource.spec.policy_ref.name);
         Self {
             policy: policy.map(|policy| PolicyName { namespace: name.namespace.clone(), name: bounded(policy) }),
             name,
@@ -204,7 +204,7 @@ impl Summary for OverrideSummary {
             content: convert(resource)
                 .map(OverrideContent::of)
                 .map_err(|it| Rejection::new(it.reason, bounded(&it.message))),
-            status: resource.status.as_ref().map(ReportedStatus::of).unwrap_or_default(),
+            status: resource.status.as_ref().map_or_default(ReportedStatus::of),
         }
     }
 

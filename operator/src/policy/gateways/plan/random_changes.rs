@@ -168,7 +168,7 @@ impl Model {
                 Some(true) => {
                     nodes.extend(routes.iter().map(|it| (key(cluster, &team, it), (name.clone(), domain.to_owned()))));
                     let warning = StatusWarning::new(WarningReason::CountsNothing, "none; correct it, or add a policy");
-                    let warnings = Vec::from_iter(Some(warning).filter(|_| !self.counts(cluster, &team, domain)));
+                    let warnings = Vec::from_iter((!self.counts(cluster, &team, domain)).then_some(warning));
                     Delivery::Stored { conflicts: BTreeMap::new(), is_on_every_member: true, warnings }
                 }
             };

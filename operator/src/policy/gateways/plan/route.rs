@@ -81,7 +81,7 @@ impl<'a> GatewayPlanner<'a> {
         let parents = &policies.route.content.parents;
         let (Ok(binding), Some(cluster)) = (&summary.content, self.admitting_cluster(summary)) else {
             self.follow_without_cluster(summary, policies);
-            return delivery.map(|it| vec![Outcome::of_delivery(summary, it); parents.len()]).unwrap_or_default();
+            return delivery.map_or_default(|it| vec![Outcome::of_delivery(summary, it); parents.len()]);
         };
         let bound = BoundRoute::new(summary, binding, delivery, cluster, policies);
         warnings.extend(self.unverified(&bound));
