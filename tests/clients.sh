@@ -30,7 +30,8 @@ for driver in ${DRIVERS-go typescript rust}; do
   esac
 done
 
-if ! cmp -s tests/clients/requirements.txt "$folder/venv/requirements.txt"; then
+if ! cmp -s tests/clients/requirements.txt "$folder/venv/requirements.txt" ||
+  [[ $("$folder/venv/bin/python" --version) != "$(python3 --version)" ]]; then
   echo "== installing the runner's packages"
   tests/tools.sh python
   python3 -m venv --clear "$folder/venv"

@@ -188,7 +188,7 @@ client.check("$2").then((decision) => {
   decision.admitted satisfies string;
 });
 TYPESCRIPT
-  # With node16, tsc rejects a `require` of an ES module, as Node.js does before 20.19.
+  # With node16, tsc rejects a `require` of an ES module, so this shows that the package is CommonJS.
   tsc --strict --module node16 --target es2022 "main.$1ts"
   same "$(node --no-experimental-require-module "main.$1js")" "true 9"
 }

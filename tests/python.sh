@@ -5,6 +5,7 @@
 source "$(dirname "$0")/common.sh"
 folder=$target/python
 
+type -P java >/dev/null || { echo "java is missing; install a JDK 25, which runs the recipe for Java" >&2 && exit 1; }
 tests/tools.sh python
 if [ -z "${RATELIMITER_BIN:-}" ]; then
   build --bin ratelimiter

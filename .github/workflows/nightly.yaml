@@ -13,12 +13,15 @@ jobs:
     - uses: actions/checkout@v5
       # The previous release is built from the history.
       with: {fetch-depth: 0}
-    - run: rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt && rustup default 1.95.0
+    - run: rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt && rustup default 1.100.1
     - uses: actions/setup-go@v6
       with: {go-version-file: tests/kubernetes/go/go.mod, cache: false}
-    # The oldest version that the TypeScript client supports.
     - uses: actions/setup-node@v6
-      with: {node-version: 20}
+      with: {node-version: 26}
+    - uses: actions/setup-python@v6
+      with: {python-version: '3.15'}
+    - uses: actions/setup-java@v5
+      with: {distribution: temurin, java-version: 25}
     # The tests get most of their tools from conda-forge.
     - uses: mamba-org/setup-micromamba@v3
       with: {micromamba-binary-path: /usr/local/bin/micromamba}

@@ -25,14 +25,14 @@ jobs:
         - {runner: ubuntu-24.04-arm, architecture: arm64}
     runs-on: ${{ matrix.runner }}
     # The programs need at most the glibc of the system that builds them. Debian 12 has 2.36, older than the runner's.
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     steps:
     - uses: actions/checkout@v5
     - name: Compare the tag with the version
       run: |
         release/version "$TAG"
         : "${REGISTRY:?set this variable of the repository to HOST/NAMESPACE}"
-    - run: rustup toolchain install 1.95.0 --profile minimal && rustup default 1.95.0
+    - run: rustup toolchain install 1.100.1 --profile minimal && rustup default 1.100.1
     - uses: actions/setup-go@v6
       with: {go-version-file: images/go.mod, cache: false}
     - run: release/dist --programs-only
@@ -48,12 +48,13 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
     - uses: actions/checkout@v5
-    - run: rustup toolchain install 1.95.0 --profile minimal && rustup default 1.95.0
+    - run: rustup toolchain install 1.100.1 --profile minimal && rustup default 1.100.1
     - uses: actions/setup-go@v6
       with: {go-version-file: images/go.mod, cache: false}
-    # The oldest version that the TypeScript client supports.
     - uses: actions/setup-node@v6
-      with: {node-version: 20}
+      with: {node-version: 26}
+    - uses: actions/setup-python@v6
+      with: {python-version: '3.15'}
     - uses: actions/download-artifact@v8
       with: {pattern: programs-*, merge-multiple: true, path: target/archives}
     - run: release/dist
