@@ -12,7 +12,9 @@ fn with_scripts(line: &str) -> Output {
 
 /// Each package of a selection, with its features.
 fn packages(selection: &str) -> BTreeSet<String> {
-    let output = with_scripts(&format!(r#""$cargo" tree --locked --prefix none --format '{{p}} {{f}}' {selection}"#));
+    // Without `--target`, a library that programs and build scripts both use is listed with the dependencies of only one use.
+    let tree = r#""$cargo" tree --locked --target host-tuple --prefix none --format '{p} {f}'"#;
+    let output = with_scripts(&format!("{tree} {selection}"));
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
 }
