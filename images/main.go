@@ -13,10 +13,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -70,10 +72,8 @@ func write(tag, output, user, sbom, roots, entry string, labels map[string]strin
 	if err != nil {
 		return err
 	}
-	for _, library := range libraries {
-		files[library] = library
-		order = append(order, library)
-	}
+	maps.Copy(files, libraries)
+	order = append(order, slices.Sorted(maps.Keys(libraries))...)
 	if sbom != "" {
 		files["/sbom.cdx.json"] = sbom
 		order = append(order, "/sbom.cdx.json")
@@ -116,8 +116,9 @@ func write(tag, output, user, sbom, roots, entry string, labels map[string]strin
 	return tarball.WriteToFile(output, reference, image)
 }
 
-// The files that the dynamic linker would load for the program, including the linker itself; none for a static program.
-func sharedLibraries(program string) ([]string, error) {
+// The files that the dynamic linker would load for the program, including the linker itself, by their paths in the image.
+// A static program has none.
+func sharedLibraries(program string) (map[string]string, error) {
 	file, err := elf.Open(program)
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a Linux program: %w", program, err)
@@ -130,17 +131,26 @@ func sharedLibraries(program string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ldd %s: %w", program, err)
 	}
-	var libraries []string
+	libraries := map[string]string{}
+	byName := map[string]string{}
 	for line := range strings.SplitSeq(string(listed), "\n") {
-		if strings.Contains(line, "not found") {
-			return nil, fmt.Errorf("%s needs a library that is not installed: %s", program, strings.TrimSpace(line))
-		}
 		// "libc.so.6 => /lib/…/libc.so.6 (0x…)", or the linker: "/lib64/ld-linux-x86-64.so.2 (0x…)".
-		for field := range strings.FieldsSeq(line) {
-			if strings.HasPrefix(field, "/") {
-				libraries = append(libraries, field)
-			}
+		switch fields := strings.Fields(line); {
+		case strings.Contains(line, "not found"):
+			return nil, fmt.Errorf("%s needs a library that is not installed: %s", program, strings.TrimSpace(line))
+		case len(fields) > 0 && filepath.IsAbs(fields[0]):
+			libraries[fields[0]] = fields[0]
+		case len(fields) > 2 && fields[1] == "=>":
+			byName[fields[0]] = fields[2]
 		}
+	}
+	// The image has no ld.so.cache, so its linker searches only the system's folders. That of the C library is one of them.
+	system := "/lib"
+	if libc, found := byName["libc.so.6"]; found {
+		system = filepath.Dir(libc)
+	}
+	for library, source := range byName {
+		libraries[filepath.Join(system, library)] = source
 	}
 	return libraries, nil
 }
