@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools
 mkdir -p "$tools/bin"
 groups=(helm kubernetes seaweedfs lint instructions faults doors routers python periods page alerts ratelimit redis
-  staticcheck tsc typescript-client model cross compose apidiff griffe semver-checks mutants)
+  staticcheck tsc typescript-client model compose apidiff griffe semver-checks mutants)
 
 fail() {
   echo "tests/tools.sh: $*" >&2
@@ -299,8 +299,6 @@ install_group() {
     type -P prometheus >/dev/null || unpack prometheus usr/bin/prometheus
     type -P promtool >/dev/null || promtool_of_distribution
     ;;
-  # A toolchain with the source of its standard library, from which Cargo builds that of any platform.
-  cross) conda cross rust=1.96.0 rust-src=1.96.0 -- ;;
   compose)
     debian containerd=containerd runc=runc iptables=iptables ip=iproute2 unshare=util-linux curl=curl strip=binutils \
       /usr/bin/docker-compose=docker-compose
