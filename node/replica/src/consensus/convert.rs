@@ -93,5 +93,5 @@ pub fn membership_to_raft(
     configs: Vec<BTreeSet<u64>>,
     members: BTreeMap<u64, Member>,
 ) -> io::Result<openraft::Membership<u64, Member>> {
-    openraft::Membership::new(configs, members).map_err(|_| invalid("the membership in a log entry is damaged"))
+    openraft::Membership::new(configs, members).map_err(|error| invalid(format!("membership: {error}")))
 }
