@@ -34,7 +34,8 @@ pub enum CodecError {
 }
 
 /// The result of taking a value from the start of some bytes.
-pub(crate) type TakeResult<T> = Result<T, DeserializerError<UnexpectedEnd, Infallible>>;
+pub(crate) type TakeResult<T> = Result<T, TakeError>;
+type TakeError = DeserializerError<UnexpectedEnd, Infallible>;
 
 /// Encodes a value. This never fails for the types of this crate, because memory accepts any number of bytes.
 pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
@@ -94,17 +95,19 @@ pub(crate) fn decode_with<'a, T>(
     what: &'static str,
     take: impl FnOnce(&mut &'a [u8]) -> TakeResult<T>,
 ) -> Result<T, CodecError> {
-    let value = take(&mut bytes).map_err(|error| {
-        // The texts of postcard are only the names of its variants, such as "Pop".
-        let why = match error {
-            DeserializerError::Decode(DecodeError::Pop(_)) => "its bytes end too early",
-            DeserializerError::Decode(DecodeError::BadVarint) => "it contains an invalid number",
-            DeserializerError::Decode(DecodeError::BadUtf8 | DecodeError::BadChar) => "it contains invalid UTF-8",
-            _ => "it contains an invalid value",
-        };
-        CodecError::Malformed { what, why: why.to_owned() }
-    })?;
+    let value = take(&mut bytes).map_err(|error| malformed(what, &error))?;
     if bytes.is_empty() { Ok(value) } else { Err(CodecError::Trailing { what, extra: bytes.len() }) }
+}
+
+/// Describes an error of postcard, whose own texts are only the names of its variants, such as "Pop".
+pub(crate) fn malformed(what: &'static str, error: &TakeError) -> CodecError {
+    let why = match error {
+        DeserializerError::Decode(DecodeError::Pop(_)) => "its bytes end too early",
+        DeserializerError::Decode(DecodeError::BadVarint) => "it contains an invalid number",
+        DeserializerError::Decode(DecodeError::BadUtf8 | DecodeError::BadChar) => "it contains invalid UTF-8",
+        _ => "it contains an invalid value",
+    };
+    CodecError::Malformed { what, why: why.to_owned() }
 }
 
 /// Takes a value from the start of the bytes.

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::base::codec::{
     CodecError, TakeResult, TooLarge, VERSION, append, append_to, behind_version, decode, decode_with, encode,
-    encode_versioned, take,
+    encode_versioned, malformed, take,
 };
 use crate::base::time::ClusterTime;
 use crate::log::command::{Batch, Charge, Command, Part, Sequence, SessionId};
@@ -306,7 +306,7 @@ fn check_count(list: &[u8], what: &'static str) -> Result<usize, CodecError> {
             what,
             why: format!("it claims {count} commands, but the maximum is {PART_COMMANDS_MAX}"),
         }),
-        Err(error) => Err(CodecError::Malformed { what, why: error.to_string() }),
+        Err(error) => Err(malformed(what, &error)),
     }
 }
 

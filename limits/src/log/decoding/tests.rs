@@ -10,7 +10,7 @@ use crate::base::settings::Settings;
 use crate::base::time::ClusterTime;
 use crate::client_names::{ClientNameCommand, ClientNameId, ClientNameOutcome};
 use crate::log::command::{Batch, Charge, Command, CounterId, Part, PolicyChange, Run, SessionId};
-use crate::log::encoded::{decode_outcomes, encode_outcomes};
+use crate::log::encoded::{EncodedCommands, decode_outcomes, encode_outcomes};
 use crate::log::outcome::{Decision, LimitState, Outcome, PolicyConflict, PolicyOutcome, Total};
 use crate::log::part_outcome::{OutcomeEncoder, PartOutcome};
 use crate::log::spending::{ClientValues, Spending};
@@ -283,6 +283,18 @@ fn enormous_counts_allocate_nothing() {
         assert!(matches!(Batch::decode(&bytes), Err(CodecError::Malformed { .. })), "{bytes:?}");
     }
     assert!(matches!(decode_outcomes(&outcomes), Err(CodecError::Malformed { .. })));
+}
+
+#[test]
+fn error_says_why_bytes_cannot_be_decoded() {
+    let why = |bytes: &[u8]| decode::<(u64, String, bool)>(bytes, "record").unwrap_err().to_string();
+    assert_eq!(why(&[1, 2, b'a']), "cannot decode a record: its bytes end too early");
+    assert_eq!(why(&[0xff; 11]), "cannot decode a record: it contains an invalid number");
+    assert_eq!(why(&[1, 1, 0xff, 0]), "cannot decode a record: it contains invalid UTF-8");
+    assert_eq!(why(&[1, 1, b'a', 2]), "cannot decode a record: it contains an invalid value");
+
+    let error = EncodedCommands::decode_list(&[0x80]).unwrap_err();
+    assert_eq!(error.to_string(), "cannot decode a list of commands: its bytes end too early");
 }
 
 /// The layout on disk and on the wire. A change here needs a new version and a feature level.
