@@ -147,18 +147,6 @@ typescript_client() {
   echo "$sources" >node_modules/.built
 }
 
-# envoyproxy/ratelimit, as `service_cmd`. It has no releases; this is the commit that Envoy Gateway 1.7.0 runs.
-ratelimit() {
-  local version=v1.4.1-0.20260122083618-3fb702589d36
-  local folder=$tools/ratelimit-$version
-  if [[ ! -x $folder/service_cmd ]]; then
-    type -P go >/dev/null || fail "install Go, which builds envoyproxy/ratelimit"
-    echo "== building envoyproxy/ratelimit $version"
-    GOBIN=$folder go install "github.com/envoyproxy/ratelimit/src/service_cmd@$version"
-  fi
-  ln -sf "$folder/service_cmd" "$tools/bin/"
-}
-
 # The libraries for tests/system/redis/clients. What they send when they connect changes between releases, so the versions
 # are pinned, here and in go.mod there.
 redis_clients() {
@@ -211,6 +199,7 @@ go_tool() {
   local package=$1 name=${1##*/} version=$2
   local folder=$tools/$name-$version
   if [[ ! -x $folder/$name ]]; then
+    type -P go >/dev/null || fail "install Go, which builds $package"
     echo "== building $name $version"
     # With the flags of images/tool, so that Go compiles its standard library once.
     CGO_ENABLED=0 GOBIN=$folder go install -trimpath "$package@$version"
@@ -275,7 +264,8 @@ install_group() {
   # The options and responses of `transformers serve` change between releases. PyTorch without MKL or CUDA is the smallest.
   model) conda model transformers=5.17.0 'pytorch=*=cpu_generic*' python=3.12 accelerate fastapi uvicorn openai requests -- transformers ;;
   routers) routers ;;
-  ratelimit) ratelimit ;;
+  # It has no releases; this is the commit that Envoy Gateway 1.7.0 runs.
+  ratelimit) go_tool github.com/envoyproxy/ratelimit/src/service_cmd v1.4.1-0.20260122083618-3fb702589d36 ;;
   redis)
     debian redis-server=redis-server redis-cli=redis-tools
     redis_clients
