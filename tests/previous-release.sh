@@ -49,11 +49,12 @@ build_release() {
 own='^(openraft.*|quorum-set|base2histogram|mimalloc|libmimalloc-sys)$'
 
 # Prints our lock file, with the release's entries for its own libraries and for those of which we have no compatible version.
+# prost accepts several versions of itertools. With the release's entry, it and everything that uses it would be compiled again.
 merged_lock_file() {
   awk -v RS= -v ORS='\n\n' -F '"' -v own="$own" '
     { split($4, version, "."); library = $2 " " (version[1] == 0 ? "0." version[2] : version[1]) }
     NR == FNR { if ($2 !~ own) { shared[library]; print }; next }
-    !(library in shared) && $2 != ""
+    !(library in shared) && $2 != "" && $2 != "itertools"
   ' Cargo.lock "$source/Cargo.lock"
 }
 
@@ -76,6 +77,8 @@ else
   merged_lock_file >"$source/merged.lock"
   mv "$source/merged.lock" "$source/Cargo.lock"
   sed -i '/^\[profile/,$d; s/^members = \[/&"current", /' "$source/Cargo.toml"
+  # This feature only saves memory, and with it hyper and everything that uses it would be compiled again.
+  sed -i '/^smallvec /s/, "union"//' "$source/Cargo.toml"
   # The release's own crates and its Raft library are not optimized: that would take longer than its tests run.
   sed -n '/^quorate-/d; /^openraft/d; /^\[profile/,$p' Cargo.toml >>"$source/Cargo.toml"
   install -D /dev/null "$source/current/src/lib.rs"
