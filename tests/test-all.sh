@@ -10,7 +10,7 @@ echo "== building the programs and the tests of clusters"
 clusters=$(test_program cluster)
 
 echo "== testing clusters of processes, and building the other tests"
-nice -n 19 "$cargo" test --locked --workspace --no-run --quiet &
+nice -n 19 "$cargo" test --locked "${without_simulation[@]}" --no-run --quiet &
 meanwhile=$!
 trap 'kill "$meanwhile" 2>/dev/null' INT TERM
 status=0

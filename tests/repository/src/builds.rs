@@ -23,9 +23,11 @@ fn packages(selection: &str) -> BTreeSet<String> {
 #[test]
 fn programs_and_all_tests_share_their_libraries() {
     let all = packages("--workspace");
-    for selection in
-        ["--workspace --edges no-dev", r#""${node_packages[@]/#/--package=}" --package quorate-system-tests"#]
-    {
+    for selection in [
+        "--workspace --edges no-dev",
+        r#""${node_packages[@]/#/--package=}" --package quorate-system-tests"#,
+        r#""${without_simulation[@]}""#,
+    ] {
         assert_eq!(&packages(selection) - &all, BTreeSet::new(), "{selection}");
     }
 }
