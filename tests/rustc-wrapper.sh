@@ -3,8 +3,8 @@
 
 # Unit tests are not optimized. A crate's unit tests contain a second copy of the
 # crate, and optimizing that copy takes longer than it saves. Cargo's profiles cannot tell a crate from its unit tests.
-# The reference model is the exception, because its random histories run for minutes.
-if [[ " $* " == *" --crate-name quorate_"*" --test "* && $CARGO_CRATE_NAME != quorate_model ]]; then
+# The reference model and the auditor are exceptions, because their random histories run for minutes.
+if [[ " $* " == *" --crate-name quorate_"*" --test "* && ! $CARGO_CRATE_NAME =~ ^quorate_(model|auditor)$ ]]; then
   set -- "$@" -C opt-level=0
 fi
 # A first build fills no incremental cache: that option is replaced by a default. With CARGO_INCREMENTAL=0, the next build would begin afresh.
