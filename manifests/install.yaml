@@ -75,7 +75,7 @@ spec:
             description: Which requests of a gateway are counted in a domain, and where their keys and costs come from.
             properties:
               allowUnmetered:
-                description: Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be read, and charges each its `reserve`. By default they are refused.
+                description: Only with a cost from `ModelUsage`. `true` admits requests whose tokens cannot be counted, such as WebSocket sessions and batches. Each costs its `reserve`, or an estimate if its answer is streamed. By default they are refused.
                 type: boolean
               askForUsage:
                 description: Only with a cost from `ModelUsage`. By default the node adds `stream_options.include_usage` to streamed completions, so that they report their tokens. `false` is for backends that refuse this field.

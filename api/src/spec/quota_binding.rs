@@ -103,8 +103,8 @@ pub struct QuotaBindingSpec {
     /// that they report their tokens. `false` is for backends that refuse this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ask_for_usage: Option<bool>,
-    /// Only with a cost from `ModelUsage`. `true` admits upgraded connections such as WebSocket sessions, whose tokens cannot be
-    /// read, and charges each its `reserve`. By default they are refused.
+    /// Only with a cost from `ModelUsage`. `true` admits requests whose tokens cannot be counted, such as WebSocket sessions and
+    /// batches. Each costs its `reserve`, or an estimate if its answer is streamed. By default they are refused.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_unmetered: bool,
 }
