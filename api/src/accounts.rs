@@ -135,7 +135,7 @@ pub struct PeriodList {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<String>,
     /// Why the list may never be complete. Each sentence begins with `dropped:`, `deleted:`, `restored:`,
-    /// `date_set_back:` or `unnamed:`.
+    /// `date_set_back:`, `unnamed:` or `plan_forgotten:`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
 }

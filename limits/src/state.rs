@@ -20,7 +20,7 @@ use crate::log::sessions::Sessions;
 use crate::members::Members;
 use crate::policy::Policy;
 use crate::policy::staging::Staging;
-use crate::tables::accounts::{AccountClock, AccountRegister, EditTime, Events, TermsPass};
+use crate::tables::accounts::{AccountClock, AccountRegister, EditTime, Events, PlanLag, TermsPass};
 use crate::tables::binding_table::BindingTable;
 use crate::tables::counters::Counters;
 use crate::tables::keyspaces::KeyspaceTable;
@@ -59,6 +59,7 @@ pub(crate) struct ReplicatedState {
     pub statements: Arc<Statements>,
     pub report_ids: ReportIds,
     pub terms_pass: TermsPass,
+    pub plan_lag: PlanLag,
     pub keyspaces: Arc<KeyspaceTable>,
     pub origin: Option<Origin>,
     /// See [`StateMachine::awaits_age`](crate::StateMachine::awaits_age).
@@ -154,6 +155,7 @@ impl ReplicatedState {
             overrides: &self.overrides,
             counters,
             register: &self.register,
+            plan_lag: &self.plan_lag,
             reservations,
             queues,
             locks,
@@ -219,6 +221,9 @@ impl ReplicatedState {
         }
         if self.level.has_nonces() {
             hasher.write(&codec::encode(&self.withdrawals.to_stored()));
+        }
+        if self.level.catches_up_plans() {
+            hasher.write(&codec::encode(&(&self.plan_lag, &self.statements.forgotten_plans)));
         }
         if !self.bindings.is_unused() {
             hasher.write(&codec::encode(&self.bindings.to_stored()));

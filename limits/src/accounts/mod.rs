@@ -28,7 +28,7 @@ pub(crate) use self::commands::apply;
 pub(crate) use self::denying::write_denial;
 pub(crate) use self::editing::follow_up;
 pub use self::reading::{AccountPage, AccountPosition, EventPage, PeriodSpan};
-pub(crate) use self::refreshing::{note_expiries, note_overrides, refresh_terms, store_last_plans};
+pub(crate) use self::refreshing::{note_edit, note_expiries, note_overrides, refresh_terms};
 pub(crate) use self::running::running_period;
 pub(crate) use self::settling::{ReservationEnd, settle, settle_earlier, use_forgotten};
 pub use self::statement::{Cause, Completeness, Lost, Pending};

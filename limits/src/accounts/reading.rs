@@ -63,6 +63,8 @@ pub struct AccountPage {
     overrides: OverrideTable,
     statements: Arc<Statements>,
     unsettled: UnsettledPeriods,
+    /// The ends of the periods that may not have stored their last plan yet.
+    lagging: Option<EndRange>,
     times: (ClusterTime, Date),
     peaks: DateRewinds,
     open: OpenCharges,
@@ -86,6 +88,7 @@ impl AccountPage {
             overrides: state.overrides.clone(),
             statements: Arc::clone(&state.statements),
             unsettled: state.reservations.charges.unsettled.clone(),
+            lagging: state.plan_lag.get().map(|lag| lag.ends(clock)),
             times: (clock.now, clock.today),
             peaks: clock.peaks.clone(),
             open: clock.open.clone(),
@@ -193,6 +196,10 @@ impl AccountPage {
         AccountClock { level: self.level, now: self.times.0, today: self.times.1, peaks: &self.peaks, open: &self.open }
     }
 
+    fn is_lagging(&self, ends: EndRange) -> bool {
+        self.lagging.is_some_and(|lagging| lagging.meets(ends))
+    }
+
     /// Whether the list of a span is complete, for all limits or for those with this name. `None` for open periods, and below
     /// [`INVOICES`](crate::base::level::INVOICES). Only the page of one client disregards the reservations of others.
     pub fn completeness(&self, span: PeriodSpan, name: Option<&str>) -> Option<Completeness> {
@@ -206,15 +213,21 @@ impl AccountPage {
         let ended = EndRange::between(after.seconds(), by.seconds().min(clock.reached()));
         let is_unsettled = if self.is_of_one_client {
             let mut periods = self.periods(PeriodSpan::Ended { after, by: Date::from_seconds(ended.last) });
-            // During the grace no period is final, with or without a reservation.
-            let is_reserved = |period: &AccountPeriod| !period.is_final && (grace.is_none() || period.reserved > 0);
+            // Meanwhile no period is final, with or without a reservation.
+            let waits = grace.is_some() || self.is_lagging(ends);
+            let is_reserved = |period: &AccountPeriod| !period.is_final && (!waits || period.reserved > 0);
             periods.any(|(_, period)| is_reserved(&period) && name.is_none_or(|name| name == &*period.name))
         } else {
             let first_unsettled = |book| self.statements.first_unsettled(&self.unsettled, policy, book, ended);
             statement.calendar_books().any(|book| first_unsettled(book).is_some())
         };
         let is_unknown = statement.calendar_books().any(|book| self.statements.lacks_earlier_periods(policy, book));
-        let not_final = [grace, is_unsettled.then_some(Cause::Reservation), is_unknown.then_some(Cause::Upgrade)];
+        let not_final = [
+            grace,
+            is_unsettled.then_some(Cause::Reservation),
+            is_unknown.then_some(Cause::Upgrade),
+            self.is_lagging(ends).then_some(Cause::PlanChange),
+        ];
         let mut verdict = statement.lost(&self.statements, clock);
         verdict.pending.extend((by.seconds() > clock.reached()).then_some(Pending::NotEnded));
         verdict.pending.extend(not_final.iter().any(Option::is_some).then_some(Pending::NotFinal));
@@ -257,7 +270,9 @@ impl AccountPage {
         let client = if ended.is_empty() { Arc::default() } else { account.client(book) };
         let shown = ended.iter().map(|tally| {
             let position = AccountPosition { account: account.id.0, period: tally.number() };
-            (position, account.show(tally, Arc::clone(&client), book, self.clock()))
+            let period = account.show(tally, Arc::clone(&client), book, self.clock());
+            let is_final = period.is_final && !self.is_lagging(EndRange::only(tally.end()));
+            (position, AccountPeriod { is_final, ..period })
         });
         shown.collect()
     }

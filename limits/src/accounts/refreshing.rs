@@ -1,17 +1,20 @@
 //! Stores the plan that the keys of an account select, after overrides or policies have changed. It writes no events.
 
+mod legacy;
+
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use super::draft::Draft;
-use super::{TermsSource, inherit_keys, load, terms_source};
+use super::{inherit_keys, terms_source};
 use crate::base::date::Date;
 use crate::log::command::CounterId;
 use crate::log::overrides::OverrideChange;
 use crate::policy::quota_override::QuotaOverride;
 use crate::policy::{PolicyId, ValueMatch};
 use crate::state::ReplicatedState;
-use crate::tables::accounts::{AccountClock, TermsPass};
+use crate::tables::accounts::{AccountClock, EndRange, Lag, PlanLag};
 use crate::tables::identity::CounterIdentity;
 use crate::tables::policy_table::PolicyRow;
 
@@ -23,6 +26,7 @@ pub(crate) fn note_overrides(state: &mut ReplicatedState, change: &OverrideChang
     if state.register.opened == 0 {
         return;
     }
+    note_edit(state);
     let is_large = change.put.len() + change.delete.len() > QUEUED_OVERRIDES_MAX;
     let deletions = change.delete.iter().map(|name| (name, None));
     for (name, new) in deletions.chain(change.put.iter().map(|it| (&it.name, Some(it)))) {
@@ -36,57 +40,35 @@ pub(crate) fn note_overrides(state: &mut ReplicatedState, change: &OverrideChang
     }
 }
 
-/// The same for the overrides that are about to expire.
-pub(crate) fn note_expiries(state: &mut ReplicatedState) {
-    let date = state.date.at(state.now);
+/// Notes that plans change now. The caller queues the accounts, or starts the pass.
+pub(crate) fn note_edit(state: &mut ReplicatedState) {
+    if state.level.catches_up_plans() {
+        let lag = Lag::new(state.overrides.revision(), state.account_clock());
+        state.plan_lag.note(&lag);
+    }
+}
+
+/// Notes which accounts the overrides concern that are about to expire. The date was `before` until this log entry.
+pub(crate) fn note_expiries(state: &mut ReplicatedState, before: Option<Date>) {
+    let mut date = state.date.at(state.now);
+    if let Some(before) = before {
+        let clock = state.account_clock();
+        if !state.level.catches_up_plans() {
+            legacy::store_last_plans(state, before);
+        } else if let Some(expiry) = state.overrides.next_expiry() {
+            // Periods end at whole minutes, even if the date is not confirmed.
+            date = date.or((before.seconds() / 60 < clock.today.seconds() / 60).then_some(clock.today));
+            if state.overrides.due(date).next().is_some() {
+                let then = AccountClock { today: before.max(expiry), ..clock };
+                state.plan_lag.note(&Lag::new(state.overrides.revision(), then));
+            }
+        }
+    }
     let due: Vec<_> = state.overrides.due(date).take(QUEUED_OVERRIDES_MAX + 1).collect();
     // Those beyond the bound lose their effect now too, and may be of any policy.
     if due.len() > QUEUED_OVERRIDES_MAX || !due.iter().all(|definition| enqueue_accounts(state, definition, false)) {
         state.terms_pass.start();
     }
-}
-
-/// Gives the periods that have ended since the date `before` the plan of their last moment, if an override has expired in between.
-/// Must precede that expiry and those after the end. It cannot continue in later entries, because the periods may be final.
-pub(crate) fn store_last_plans(state: &mut ReplicatedState, before: Date) {
-    // Periods end at whole minutes.
-    let last_end = Date::from_seconds(state.account_clock().today.seconds() / 60 * 60);
-    if last_end <= before || state.overrides.next_expiry().is_none_or(|expiry| last_end <= expiry) {
-        return;
-    }
-    let mut concerned = TermsPass::default();
-    for (earlier, definition) in state.overrides.due(Some(last_end)).take(QUEUED_OVERRIDES_MAX + 1).enumerate() {
-        if earlier == QUEUED_OVERRIDES_MAX {
-            concerned.start();
-        }
-        let found = state.table.find(&definition.policy_name());
-        let Some((policy, row)) = found.filter(|(_, row)| !row.books.is_empty()) else { continue };
-        let ids = accounts_of(state, row, &definition);
-        if ids.is_none() || may_match_earlier_accounts(row, &definition) {
-            concerned.start();
-        }
-        for id in ids.into_iter().flatten() {
-            concerned.enqueue(policy, id);
-        }
-    }
-    for (policy, id) in concerned.take_accounts(&state.counters) {
-        store_last_plan(state, policy, id, before);
-    }
-}
-
-/// `None` if the account has gone, or stays unchanged.
-fn store_last_plan(state: &mut ReplicatedState, policy: PolicyId, id: CounterId, before: Date) -> Option<()> {
-    let (mut account, book) = load(state, policy, id)?;
-    let clock = state.account_clock();
-    if book.is_retired() || !account.has_ended(clock) || account.has_ended(AccountClock { today: before, ..clock }) {
-        return None;
-    }
-    let last_moment = Date(Date::from_seconds(account.newest().end()).0.saturating_sub(1));
-    let source = TermsSource { after: Some(last_moment), ..terms_source(state, policy)? };
-    let plan = Some(source.resolve(&account, book).plan).filter(|plan| *plan != account.newest().plan())?;
-    account.set_plan(plan, clock);
-    Draft::new(state, policy, account, book).finish().commit(state);
-    Some(())
 }
 
 /// Queues the accounts that an override can match. Returns false if only the pass can find them.
@@ -137,6 +119,9 @@ pub(crate) fn refresh_terms(state: &mut ReplicatedState) {
     if state.terms_pass.has_work() {
         refresh_next(state);
     }
+    if !state.terms_pass.is_running() {
+        state.plan_lag = PlanLag::default();
+    }
 }
 
 fn refresh_next(state: &mut ReplicatedState) {
@@ -146,15 +131,22 @@ fn refresh_next(state: &mut ReplicatedState) {
             state.terms_pass.start();
         }
     }
+    let had_wrapped = state.terms_pass.has_wrapped();
     for (policy, id) in state.terms_pass.take_accounts(&state.counters) {
         refresh(state, policy, id);
+    }
+    if !had_wrapped && state.terms_pass.has_wrapped() {
+        state.plan_lag.begin_lap();
     }
 }
 
 /// `None` if the account has gone, or stays unchanged.
 fn refresh(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) -> Option<()> {
-    let (mut account, book) = load(state, policy, id)?;
+    note_forgotten_plans(state, policy, id);
+    let context = state.decision_context(state.now);
+    let (mut account, book) = context.account_as_stored(policy, id)?;
     let before = account.newest().clone();
+    context.catch_up(policy, &mut account, book);
     let has_new_keys = inherit_keys(state, policy, &mut account, book);
     terms_source(state, policy)?.update(&mut account, book, state.account_clock());
     if !has_new_keys && *account.newest() == before {
@@ -162,4 +154,10 @@ fn refresh(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) -> Opti
     }
     Draft::new(state, policy, account, book).finish().commit(state);
     Some(())
+}
+
+fn note_forgotten_plans(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) {
+    for end in state.decision_context(state.now).ends_with_forgotten_plans(policy, id) {
+        Arc::make_mut(&mut state.statements).forgotten_plans.entry(policy).or_default().add(EndRange::only(end));
+    }
 }

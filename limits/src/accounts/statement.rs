@@ -23,7 +23,7 @@ use crate::tables::statements::{
 pub enum Pending {
     /// The cluster's date has not reached the end of the span.
     NotEnded,
-    /// A period in it has a reservation that can be settled or is in its grace, or the accounts are being checked after an upgrade.
+    /// A period in it has a reservation that can be settled or is in its grace, or the accounts are being checked or updated.
     NotFinal,
 }
 
@@ -40,6 +40,8 @@ pub enum Lost {
     DateSetBack,
     /// Something was counted without `accounts`, and has not got its client's name.
     Unnamed,
+    /// A period ended before its account had stored a change of plan, and the history has lost that change.
+    PlanForgotten,
 }
 
 /// What lies behind a reason, for its message.
@@ -51,6 +53,8 @@ pub enum Cause {
     Reservation,
     /// The survey after an upgrade has not finished.
     Upgrade,
+    /// Not all accounts have stored a change of plans.
+    PlanChange,
     /// The limit with this name has such a loss.
     Loss { reason: Lost, limit: Arc<str> },
 }
@@ -165,6 +169,8 @@ impl Statement<'_> {
         verdict.lost.extend(statements.restores().any(is_affected).then_some(Lost::Restored));
         verdict.lost.extend(is_set_back.then_some(Lost::DateSetBack));
         verdict.add_loss(Lost::Unnamed, &losses, |it| it.has_unnamed(ends));
+        let forgotten = statements.forgotten_plans.get(&self.policy).filter(|forgotten| forgotten.meet(ends));
+        verdict.lost.extend(forgotten.map(|_| Lost::PlanForgotten));
         verdict
     }
 

@@ -591,6 +591,12 @@ impl Level {
         self.0 >= EVERYDAY
     }
 
+    /// An account that learns late of a change of its plan takes the change and its date from the history, even if its period has
+    /// ended. Before, one log entry corrected a bounded number of ended periods, and one that a late report created got today's plan.
+    pub const fn catches_up_plans(self) -> bool {
+        self.0 >= EVERYDAY
+    }
+
     /// Snapshots have version 6.
     pub const fn has_snapshot_version_6(self) -> bool {
         self.0 >= EVERYDAY

@@ -3,6 +3,7 @@
 use super::DecisionContext;
 use super::new_part::NewAccountPart;
 use super::opening::{OpenAccount, has_older_keys};
+use super::terms::entries_of;
 use crate::base::date::SpentAt;
 use crate::log::command::Charge;
 use crate::log::outcome::PlanForgotten;
@@ -58,7 +59,13 @@ impl DecisionContext<'_> {
             let plan = PeriodPlan::of(&source.select(book, &client, &keys)?.limit);
             Some(PastTerms { plan, keys: Some(keys) })
         });
-        let terms = older.unwrap_or_else(|| PastTerms { plan: present.plan, keys: open.account.keys().cloned() });
+        let mut terms = older.unwrap_or_else(|| PastTerms { plan: present.plan, keys: open.account.keys().cloned() });
+        // Like a stored period, it has the plan of its last second, and not a deal that has begun since.
+        if let Some(keys) = terms.keys.as_ref().filter(|_| self.level.catches_up_plans()) {
+            let entries = entries_of(book, &client, keys);
+            let last = source.plan_at(book, &entries, room.end.saturating_sub(1), clock.reached());
+            terms.plan = last.ok().flatten().unwrap_or(terms.plan);
+        }
         let bounds =
             (bounds.end >= room.end).then_some(Bounds { start: bounds.start.max(room.start), end: room.end })?;
         let id = open.account.add_previous(bounds, time.seconds(), terms, book, clock)?;
@@ -104,8 +111,8 @@ impl DecisionContext<'_> {
         let other = other_keys(charge, known);
         let by_rules = other.as_ref().or(known).zip(charge.terms()).map_or(Ok(None), |(keys, terms)| {
             let all = terms.past_keys.as_ref().and_then(|past| past.merged_with(keys));
-            let client = open.account.client_values();
-            self.terms_source(row).limit_at(open.book, &client, all.as_ref().unwrap_or(keys), time, reached)
+            let entries = entries_of(open.book, &open.account.client_values(), all.as_ref().unwrap_or(keys));
+            Ok(self.terms_source(row).plan_at(open.book, &entries, time, reached)?.map(|plan| plan.limit))
         });
         let without_history = former.max(other.and_then(plan_of).filter(is_due_to_report));
         // An open reservation may be settled with more than it has reserved.

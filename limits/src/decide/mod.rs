@@ -1,6 +1,7 @@
 //! Decides a request over several counters: either all charges are made or none.
 
 mod accounts;
+mod catch_up;
 mod demand;
 mod denials;
 mod expiring;
@@ -43,7 +44,7 @@ use crate::log::outcome::{Decision, LimitState, Outcome, Total};
 use crate::policy::plan::Plan;
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Algorithm, Enforcement, Limit, PolicyId};
-use crate::tables::accounts::{AccountClock, AccountRegister};
+use crate::tables::accounts::{AccountClock, AccountRegister, PlanLag};
 use crate::tables::blocks;
 use crate::tables::counters::Counters;
 use crate::tables::override_table::{OverrideTable, PlanRef};
@@ -71,6 +72,7 @@ pub(crate) struct DecisionContext<'a> {
     pub overrides: &'a OverrideTable,
     pub counters: &'a Counters,
     pub register: &'a AccountRegister,
+    pub plan_lag: &'a PlanLag,
     pub reservations: &'a ReservationTable,
     pub queues: &'a SlotQueues,
     pub locks: &'a Locks,

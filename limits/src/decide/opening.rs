@@ -73,8 +73,14 @@ impl<'a> DecisionContext<'a> {
         TermsSource { row, overrides: self.overrides, level: self.level, after: None }
     }
 
-    /// The account in a counter of this policy, with its book.
+    /// The account in a counter of this policy, with its book. It has [caught up](Self::catch_up).
     pub fn account_with_book(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
+        let (mut account, book) = self.account_as_stored(policy, id)?;
+        self.catch_up(policy, &mut account, book);
+        Some((account, book))
+    }
+
+    pub fn account_as_stored(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
         Account::read(id, &self.counters.get(id, policy)?, &self.table.row(policy)?.books, self.account_clock())
     }
 
@@ -85,10 +91,12 @@ impl<'a> DecisionContext<'a> {
         Some(())
     }
 
-    /// An account of a charge's policy, as it is stored.
+    /// An account of a charge's policy, before the request.
     pub fn stored_account(&self, row: &PolicyRow, charge: &Charge, id: CounterId) -> Option<Account> {
         let value = self.counters.get(id, charge.policy)?;
-        Account::read(id, &value, &row.books, self.account_clock()).map(|(account, _)| account)
+        let (mut account, book) = Account::read(id, &value, &row.books, self.account_clock())?;
+        self.catch_up(charge.policy, &mut account, book);
+        Some(account)
     }
 
     /// Whether a charge may give its accounts another plan than their keys select, so that they must be refreshed.
@@ -133,6 +141,7 @@ impl<'a> DecisionContext<'a> {
                 keys_changed_at: None,
             });
         };
+        self.catch_up(charge.policy, &mut account, book);
         let number = account.newest().number();
         let end = account.newest().end();
         if merges_keys(charge, purpose) {

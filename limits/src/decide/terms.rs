@@ -12,7 +12,7 @@ use crate::policy::quota_override::Overridden;
 use crate::policy::{Limit, Policy};
 use crate::tables::accounts::cover::PeriodPlan;
 use crate::tables::accounts::{Account, AccountBook, AccountClock};
-use crate::tables::override_table::OverrideTable;
+use crate::tables::override_table::{OverrideTable, Viewpoint};
 use crate::tables::policy_table::PolicyRow;
 
 /// A policy with all its overrides.
@@ -68,14 +68,19 @@ impl TermsSource<'_> {
         let client = account.client_values();
         let none = AccountKeys::default();
         let newest = account.newest();
-        let lacks_an_end = || self.has_overrides() && client.matched().any(long_value::lacks_end);
-        let keys = account.keys().or_else(|| (!self.tests_other_keys() && !lacks_an_end()).then_some(&none));
+        let keys = account.keys().or_else(|| self.needs_only(&client).then_some(&none));
         let selection = keys.and_then(|keys| self.select(book, &client, keys));
         let mut plan = selection.as_ref().map_or(newest.plan(), |selection| PeriodPlan::of(&selection.limit));
         if book.calendar.is_none() {
             plan.limit = newest.plan().limit;
         }
         AccountTerms { plan, selection }
+    }
+
+    /// Whether the values of a client have all that overrides test.
+    pub fn needs_only(&self, client: &ClientValues) -> bool {
+        let lacks_an_end = || self.has_overrides() && client.matched().any(long_value::lacks_end);
+        !self.tests_other_keys() && !lacks_an_end()
     }
 
     fn has_overrides(&self) -> bool {
@@ -95,29 +100,39 @@ impl TermsSource<'_> {
         Some(Selection { overridden, limit })
     }
 
-    /// The limit that such a request would have had at an earlier time, in seconds. `None` if it counted something else then.
-    pub fn limit_at(
+    /// The plan that a request with these entries would have had at an earlier time, in seconds. `None` if it was exempt, or counted
+    /// something else then.
+    pub fn plan_at(
         &self,
         book: &AccountBook,
-        client: &ClientValues,
-        keys: &AccountKeys,
+        entries: &[KeyValue],
         time: u64,
         reached: u64,
-    ) -> Result<Option<u64>, PlanForgotten> {
-        let entries = entries_of(book, client, keys);
-        let horizon = self.overrides.history().horizon(self.row.key, &entries, reached);
+    ) -> Result<Option<PeriodPlan>, PlanForgotten> {
+        let horizon = self.overrides.history().horizon(self.row.key, entries, reached);
         if time < horizon {
             return Err(PlanForgotten { horizon: Date::from_seconds(horizon) });
         }
-        let Some(rules) = self.overrides.rules_at(self.row, time, reached) else { return Ok(None) };
-        let inline = best_inline(rules.policy, &entries, self.level);
-        let object = rules.best_object(&entries, self.level).filter(|(rank, _)| outranks(*rank, inline));
+        Ok(self.plan_in_history(book, entries, time, Viewpoint { reached, earlier_revision: 0 }))
+    }
+
+    /// The same for a caller that has checked the horizon.
+    pub fn plan_in_history(
+        &self,
+        book: &AccountBook,
+        entries: &[KeyValue],
+        time: u64,
+        viewpoint: Viewpoint,
+    ) -> Option<PeriodPlan> {
+        let rules = self.overrides.rules_at(self.row, time, viewpoint)?;
+        let inline = best_inline(rules.policy, entries, self.level);
+        let object = rules.best_object(entries, self.level).filter(|(rank, _)| outranks(*rank, inline));
         let limits = match (&object, inline.and_then(|(_, index)| rules.policy.overrides.get(usize::from(index)))) {
             (Some((_, limits)), _) => limits,
             (None, Some(inline)) => &inline.limits,
             (None, None) => &rules.policy.limits,
         };
-        Ok(limits.iter().find(|limit| book.is_of(limit, &rules.policy.count_by)).map(|limit| limit.limit))
+        limits.iter().find(|limit| book.is_of(limit, &rules.policy.count_by)).map(PeriodPlan::of)
     }
 
     /// Whether the client of an account would get another override without the keys that it remembers.
@@ -142,7 +157,7 @@ impl TermsSource<'_> {
     }
 }
 
-fn entries_of(book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> SmallVec<KeyValue, 4> {
+pub(super) fn entries_of(book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> SmallVec<KeyValue, 4> {
     // The keys come first, because they have the whole address where the client has its network.
     let entries = keys.iter().chain(book.keys.iter().map(String::as_str).zip(client.matched()));
     entries.map(|(key, value)| (key.into(), value.into())).collect()

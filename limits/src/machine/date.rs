@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::StateMachine;
-use crate::accounts::{note_expiries, store_last_plans};
+use crate::accounts::note_expiries;
 use crate::base::date::Date;
 use crate::tables::accounts::Rewind;
 
@@ -94,10 +94,7 @@ impl StateMachine {
     pub(super) fn expire_overrides(&mut self, before: Option<Date>) {
         let state = &mut self.state;
         if state.register.opened > 0 && state.level.remembers_terms() && state.overrides.next_expiry().is_some() {
-            if let Some(before) = before {
-                store_last_plans(state, before);
-            }
-            note_expiries(state);
+            note_expiries(state, before);
         }
         let (overrides, moment) = state.overrides_now();
         overrides.expire(moment);

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::survey::{self, SurveyedBook, has_counters};
+use crate::accounts::note_edit;
 use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::log::overrides::OverrideChange;
@@ -93,6 +94,9 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
         if after.is_none() && statements.varied_calendars.contains(&policy) {
             Arc::make_mut(&mut statements).varied_calendars.remove(&policy);
         }
+        if after.is_none() && statements.forgotten_plans.contains_key(&policy) {
+            Arc::make_mut(&mut statements).forgotten_plans.remove(&policy);
+        }
     }
     for (policy, _) in table.rows().filter(|(_, row)| row.revision > before.revision() && varies_calendar(state, row)) {
         Arc::make_mut(&mut statements).varied_calendars.insert(policy);
@@ -114,6 +118,7 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
     }
     state.statements = statements;
     if has_edit {
+        note_edit(state);
         state.terms_pass.start();
     }
 }

@@ -53,6 +53,9 @@ pub(crate) struct Statements {
     /// Snapshots have it from version 6, behind the rest.
     #[serde(skip)]
     pub deletions: Deletions,
+    /// The ends of periods whose last plan is unknown. Snapshots have it from version 6, too.
+    #[serde(skip)]
+    pub forgotten_plans: BTreeMap<PolicyId, EndRanges>,
 }
 
 /// The latest change of the date that may have moved periods. Only their accounts know where they end now.

@@ -1,5 +1,6 @@
 //! Whether a list of ended periods says that it is complete.
 
+mod lag;
 mod restores;
 mod survey;
 

@@ -21,7 +21,7 @@ use crate::policy::PolicyId;
 use crate::policy::staging::Staging;
 use crate::state::{Origin, ReplicatedState};
 use crate::tables::accounts::{
-    AccountBooks, AccountRegister, BookAdditions, Events, SinceRaise, StoredEvents, TermsPass,
+    AccountBooks, AccountRegister, BookAdditions, Events, PlanLag, SinceRaise, StoredEvents, TermsPass,
 };
 use crate::tables::binding_table::{BindingTable, StoredBindings};
 use crate::tables::counters::Counters;
@@ -32,7 +32,7 @@ use crate::tables::policy_table::{KeptUntil, PolicyTable, StoredTable};
 use crate::tables::report_ids::{ReportIds, StoredReportIds};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations, StoredSpendings};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
-use crate::tables::statements::{Deletions, Statements};
+use crate::tables::statements::{Deletions, EndRanges, Statements};
 use crate::tables::withdrawals::{StoredWithdrawals, Withdrawals};
 
 #[derive(Serialize, Deserialize)]
@@ -77,6 +77,10 @@ pub(super) struct HeaderAdditions {
     history: StoredHistory,
     #[serde(skip)]
     withdrawals: StoredWithdrawals,
+    #[serde(skip)]
+    plan_lag: PlanLag,
+    #[serde(skip)]
+    forgotten_plans: BTreeMap<PolicyId, EndRanges>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -145,6 +149,7 @@ impl Header {
         register.peaks.since_raise = added.invoices.since_raise;
         let mut statements = added.invoices.statements;
         Arc::make_mut(&mut statements).deletions = added.deletions;
+        Arc::make_mut(&mut statements).forgotten_plans = added.forgotten_plans;
         let state = ReplicatedState {
             settings: self.settings,
             now: self.now,
@@ -172,6 +177,7 @@ impl Header {
             statements,
             report_ids: ReportIds::from_stored(added.invoices.report_ids),
             terms_pass: added.invoices.terms_pass,
+            plan_lag: added.plan_lag,
             keyspaces: added.exact.keyspaces,
             origin: added.exact.origin,
             awaits_age: false,
@@ -223,6 +229,7 @@ pub(super) fn encode_header(state: &ReplicatedState, version: u8) -> Vec<u8> {
         header = codec::append(header, &state.statements.deletions);
         header = codec::append(header, &state.overrides.history().to_stored());
         header = codec::append(header, &state.withdrawals.to_stored());
+        header = codec::append(header, &(&state.plan_lag, &state.statements.forgotten_plans));
     }
     header
 }
@@ -249,6 +256,7 @@ pub(super) fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, Header
         (added.deletions, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
         (added.history, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
         (added.withdrawals, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        ((added.plan_lag, added.forgotten_plans), rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub(crate) use self::grace::PastTerms;
 use self::stored::{Head, StoredAccount};
 use super::open_charges::PeriodCharges;
-use super::{AccountBook, AccountBooks, AccountClock, PeriodId, Tally, placing, saturated};
+use super::{AccountBook, AccountBooks, AccountClock, Lag, PeriodId, Tally, placing, saturated};
 use crate::base::date::Date;
 use crate::base::time::ClusterTime;
 use crate::log::accounts::AccountPeriod;
@@ -245,6 +245,11 @@ impl Account {
     /// Whether the newest period has ended.
     pub fn has_ended(&self, clock: AccountClock<'_>) -> bool {
         (1..=clock.latest_since(self.head().set_backs)).contains(&self.newest().end())
+    }
+
+    /// Whether the newest period had ended before a lag began.
+    pub fn has_ended_before(&self, lag: &Lag) -> bool {
+        lag.ended.includes(self.newest().end(), self.head().set_backs)
     }
 
     /// Whether its newest period has been over for `keepPeriods` of the policy's longest periods, by date and by cluster time.

@@ -31,7 +31,7 @@ pub(super) struct FormerPlans(Vec<FormerPlan>);
 impl FormerPlans {
     /// Adds the plan that was replaced at this date. It had applied since the change before, or since the start of the period.
     pub fn add(&mut self, limit: u64, period_start: u64, replaced_at: u64) {
-        let from = self.0.iter().map(|plan| plan.until).max().unwrap_or(period_start);
+        let from = self.last_change().unwrap_or(period_start);
         let replaced = FormerPlan { limit, from, until: replaced_at.max(from) };
         match self.0.binary_search_by_key(&limit, |plan| plan.limit) {
             Ok(position) => self.0[position].extend_over(replaced),
@@ -41,6 +41,10 @@ impl FormerPlans {
             let lowest = self.0.remove(0);
             self.0[0].extend_over(lowest);
         }
+    }
+
+    pub fn last_change(&self) -> Option<u64> {
+        self.0.iter().map(|plan| plan.until).max()
     }
 
     /// The highest limit at this time. A span that ends after the date `reached` comes from a wrong date, and covers nothing yet.

@@ -29,6 +29,7 @@ mod former_plans;
 mod graces;
 mod open_charges;
 mod placing;
+mod plan_lag;
 mod tally;
 mod terms_pass;
 
@@ -43,6 +44,7 @@ pub(crate) use self::end_range::EndRange;
 pub use self::events::{EVENTS_BYTES_MAX, NAMESPACE_EVENTS_BYTES_MAX};
 pub(crate) use self::events::{Events, StoredEvents};
 pub(crate) use self::open_charges::{OpenCharges, PeriodCharges, PeriodId};
+pub(crate) use self::plan_lag::{Lag, PlanLag};
 pub(crate) use self::tally::{
     CreditChange, Difference, ExcessBefore, PeriodEdit, RequestCharge, Room, Tally, saturated,
 };

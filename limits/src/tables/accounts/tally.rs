@@ -153,6 +153,11 @@ impl Tally {
         self.former_plans.as_ref()?.highest_at(time, reached)
     }
 
+    /// The date in seconds at which it got the limit of its plan.
+    pub fn plan_since(&self) -> u64 {
+        self.former_plans.as_ref().and_then(|plans| plans.last_change()).unwrap_or(self.start)
+    }
+
     /// The limit of the highest plan under which a request has reached it.
     pub fn highest_charged_plan(&self) -> u64 {
         self.announced.highest_plan()

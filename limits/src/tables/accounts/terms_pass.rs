@@ -46,6 +46,11 @@ impl TermsPass {
         self.goal.is_some()
     }
 
+    /// Whether it has passed the last counter since its latest start, and is still running.
+    pub fn has_wrapped(&self) -> bool {
+        self.goal.is_some_and(|goal| goal.has_wrapped)
+    }
+
     /// Whether any account may store another plan than its keys select.
     pub fn has_work(&self) -> bool {
         self.is_running() || !self.queue.is_empty() || !self.doubted.is_empty()

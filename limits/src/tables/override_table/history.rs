@@ -2,6 +2,7 @@
 //!
 //! A period knows only the plans that it has had since its first request. All dates are in seconds.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -174,6 +175,12 @@ impl History {
         self.horizons.latest(self.index.hashes_of(policy, entries).chain([policy.0]), reached)
     }
 
+    /// The same by the lowest date since each loss. It ignores what was lost under a wrong date in the future, even once that date has
+    /// come.
+    pub fn earliest_horizon(&self, policy: PolicyKey, entries: &[KeyValue]) -> u64 {
+        self.horizon(policy, entries, 0)
+    }
+
     /// Adds a version to all indexes, or removes it. Returns the versions that must go to keep lookups bounded.
     fn index(&mut self, id: VersionId, version: &Version, is_added: bool) -> Option<Vec<OverrideId>> {
         let encoded = codec::encode(&(id, version));
@@ -231,6 +238,12 @@ impl History {
         self.first_after(&List::Policy(policy), 0).is_some()
     }
 
+    /// The dates from `since` on at which a policy was changed, in order.
+    pub fn policy_changes(&self, policy: PolicyKey, since: u64) -> impl DoubleEndedIterator<Item = u64> {
+        let list = List::Policy(policy).hash();
+        self.lists.range((list, VersionId::first_at(since))..=(list, VersionId(u64::MAX))).map(|(_, id)| id.end())
+    }
+
     /// `None` if the policy had no accounts then.
     pub(super) fn policy_at<'a>(&'a self, key: PolicyKey, present: &'a Policy, time: u64) -> Option<&'a Policy> {
         match self.first_after(&List::Policy(key), time) {
@@ -244,17 +257,17 @@ impl History {
         self.first_after(&List::Testing(policy, key), time).is_some()
     }
 
-    /// The ended overrides that were in force at this time, and may match. Some repeat.
-    pub(super) fn candidates_at(
+    /// The overrides that have ended after this time and may match, each with the seconds in which it was in force. Some repeat.
+    pub(super) fn candidates_after(
         &self,
         policy: PolicyKey,
         entries: &[KeyValue],
         time: u64,
-    ) -> impl Iterator<Item = &OverrideEntry> {
+    ) -> impl Iterator<Item = (&OverrideEntry, Range<u64>)> {
         let ids = self.index.candidates(policy, entries).map(|id| VersionId(id.0));
         ids.filter(move |id| time < id.end()).filter_map(move |id| match self.versions.get(&id)? {
-            Version::Override { entry, since } if *since <= time => Some(entry),
-            _ => None,
+            Version::Override { entry, since } => Some((entry, *since..id.end())),
+            Version::Policy(..) => None,
         })
     }
 }

@@ -31,6 +31,7 @@ pub(crate) use self::history::StoredHistory;
 use self::index::MatchIndex;
 pub use self::listing::{Digest, OverrideFilter, StoredOverride};
 pub(crate) use self::moment::Moment;
+pub(crate) use self::past::Viewpoint;
 use self::plans::PlanCache;
 pub(crate) use self::plans::PlanRef;
 pub(crate) use self::stored::StoredOverrides;

@@ -1,6 +1,8 @@
 //! Writes the [`History`], and finds the limits that a request would have had at an earlier time. All dates are in seconds.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use super::entry::{Metadata, OverrideEntry};
@@ -19,7 +21,16 @@ pub(crate) struct PastRules<'a> {
     overrides: &'a OverrideTable,
     key: PolicyKey,
     time: u64,
-    reached: u64,
+    viewpoint: Viewpoint,
+}
+
+/// What the reader of the history knows.
+#[derive(Clone, Copy)]
+pub(crate) struct Viewpoint {
+    /// As [`AccountClock::reached`](crate::tables::accounts::AccountClock::reached).
+    pub reached: u64,
+    /// The overrides up to this revision were written before any time that it asks for, even if the date was wrong then.
+    pub earlier_revision: u64,
 }
 
 /// The policy with this name, if the time of a report matters to it.
@@ -78,24 +89,54 @@ impl OverrideTable {
         self.history.has_tested(row.key, key, time) || inline.any(|condition| condition.key == key)
     }
 
+    /// The present overrides that may match, and those that have ended after this time. Each has the seconds in which it is in force.
+    fn versions_after(
+        &self,
+        policy: PolicyKey,
+        entries: &[KeyValue],
+        time: u64,
+        Viewpoint { reached, earlier_revision }: Viewpoint,
+    ) -> impl Iterator<Item = (&OverrideEntry, Range<u64>)> {
+        let present = self.index.candidates(policy, entries).filter_map(move |id| {
+            let prepared = self.entries.prepared(id)?;
+            let since = prepared.entry.metadata()?.in_force_since(reached);
+            Some((&prepared.entry, since..prepared.expires_at().map_or(u64::MAX, Date::seconds)))
+        });
+        present.chain(self.history.candidates_after(policy, entries, time)).map(move |(entry, span)| {
+            let is_earlier = entry.metadata().is_some_and(|metadata| metadata.revision <= earlier_revision);
+            (entry, if is_earlier { 0..span.end } else { span })
+        })
+    }
+
+    /// The dates within a span at which the policy has changed, or a matching override has begun or ended.
+    pub(crate) fn changes(
+        &self,
+        policy: PolicyKey,
+        entries: &[KeyValue],
+        span: RangeInclusive<u64>,
+        viewpoint: Viewpoint,
+        level: Level,
+    ) -> BTreeSet<u64> {
+        let versions = self.versions_after(policy, entries, span.start().saturating_sub(1), viewpoint);
+        let matching = versions.filter(|(entry, _)| entry.specificity(entries, level).is_some());
+        let of_overrides = matching.flat_map(|(_, in_force)| [in_force.start, in_force.end]);
+        let all = of_overrides.chain(self.history.policy_changes(policy, *span.start()));
+        all.filter(|date| span.contains(date)).collect()
+    }
+
     /// `None` if the policy had no accounts then. Before the [horizon](History::horizon), the rules are incomplete.
-    pub(crate) fn rules_at<'a>(&'a self, row: &'a PolicyRow, time: u64, reached: u64) -> Option<PastRules<'a>> {
+    pub(crate) fn rules_at<'a>(&'a self, row: &'a PolicyRow, time: u64, viewpoint: Viewpoint) -> Option<PastRules<'a>> {
         let policy = self.history.policy_at(row.key, &row.policy, time)?;
-        (time <= reached).then_some(PastRules { policy, overrides: self, key: row.key, time, reached })
+        (time <= viewpoint.reached).then_some(PastRules { policy, overrides: self, key: row.key, time, viewpoint })
     }
 }
 
 impl PastRules<'_> {
     /// Like [`OverrideTable::best`]. Returns the precedence and the limits.
     pub fn best_object(&self, entries: &[KeyValue], level: Level) -> Option<(Specificity, Vec<Limit>)> {
-        let Self { policy, overrides, key, time, reached } = *self;
-        let present = overrides.index.candidates(key, entries).filter_map(|id| overrides.entries.prepared(id));
-        let in_force = present
-            .filter(|prepared| prepared.expires_at().is_none_or(|expiry| time < expiry.seconds()))
-            .map(|prepared| &prepared.entry)
-            .filter(|entry| entry.metadata().is_some_and(|metadata| metadata.in_force_since(reached) <= time))
-            .chain(overrides.history.candidates_at(key, entries, time));
-        let mut matching: Vec<_> = in_force.filter_map(|it| Some((it.specificity(entries, level)?, it))).collect();
+        let Self { policy, overrides, key, time, viewpoint } = *self;
+        let in_force = overrides.versions_after(key, entries, time, viewpoint).filter(|(_, span)| span.contains(&time));
+        let mut matching: Vec<_> = in_force.filter_map(|(it, _)| Some((it.specificity(entries, level)?, it))).collect();
         matching.sort_by_key(|(rank, entry)| (Reverse(*rank), entry.name()));
         matching.into_iter().find_map(|(rank, entry)| {
             let definition = entry.definition().filter(|definition| definition.policy_name() == policy.name)?;

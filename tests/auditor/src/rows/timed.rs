@@ -50,6 +50,21 @@ fn expired_trial_covers_its_own_time_and_no_other() {
 }
 
 #[test]
+fn trials_that_expire_in_an_outage_cover_only_their_own_times() {
+    for back in ["03-25", "04-01"] {
+        let mut shop = shop_with_pack();
+        shop.offer_trial(100_000, day("03-20"));
+        let mut second = deal(&json!({"name": "monthly", "limit": 5000}));
+        second["expiresAt"] = json!(calendar::format(day("03-22")));
+        shop.api.put_override("trial-extension", second);
+        shop.api.set_date(day(back) + HOUR);
+        assert_eq!(shop.credit_for(NO_PLAN, 6000, day("03-23")), 5000, "{back}");
+        assert_eq!(shop.credit_for(NO_PLAN, 6000, day("03-21")), 2000, "{back}");
+        assert_eq!(shop.credit_for(NO_PLAN, 6000, day("03-19")), 0, "{back}");
+    }
+}
+
+#[test]
 fn plan_covers_its_time_however_it_has_ended() {
     let histories: [fn(&mut Shop); 3] = [
         |shop| {
@@ -144,12 +159,17 @@ fn downgrade_under_a_date_ahead_does_not_cover_the_present() {
 
 #[test]
 fn deal_of_this_month_does_not_cover_the_last_one_whatever_a_report_names() {
-    let mut shop = Shop::new(&plans_and_packs());
-    shop.grant("acme", "packs", 50_000);
-    shop.consume(NO_PLAN, 10);
-    shop.wait_until_after("04-01");
-    shop.offer_trial(100_000, day("05-01"));
-    assert_eq!(shop.credit_for(FREE, 5000, day("03-31")), 4010);
+    // Without earlier usage, the report creates the row of March.
+    for earlier in [10, 0] {
+        let mut shop = Shop::new(&plans_and_packs());
+        shop.grant("acme", "packs", 50_000);
+        if earlier > 0 {
+            shop.consume(NO_PLAN, earlier);
+        }
+        shop.wait_until_after("04-01");
+        shop.offer_trial(100_000, day("05-01"));
+        assert_eq!(shop.credit_for(FREE, 5000, day("03-31")), 4000 + earlier);
+    }
 }
 
 #[test]

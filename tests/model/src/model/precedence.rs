@@ -148,7 +148,7 @@ impl Model {
     }
 
     /// The limit that a request with these keys would have had in this second.
-    pub(super) fn limit_at(&self, book: &Book, client: &[String], keys: &Keys, time: u64) -> Option<u64> {
+    pub(super) fn limit_at(&self, book: &Book, client: &[String], keys: &Keys, time: u64) -> Option<Limit> {
         let policy = self.policy_at(&self.policies[&book.policy], time).filter(|_| time <= self.reached)?;
         let inline = inline_candidates(policy).zip(policy.overrides.iter().map(|inline| inline.limits.clone()));
         let objects = self
@@ -160,10 +160,7 @@ impl Model {
             .filter_map(|(it, limits)| Some((it.rank(|key| value_in(book, client, Some(keys), key))?, limits)));
         let winner = matching.reduce(|first, next| if next.0 > first.0 { next } else { first });
         let limits = winner.map_or_else(|| policy.limits.clone(), |(_, limits)| limits);
-        limits
-            .iter()
-            .find(|limit| Book::of((book.policy, policy), limit).as_ref() == Some(book))
-            .map(|limit| limit.limit)
+        limits.into_iter().find(|limit| Book::of((book.policy, policy), limit).as_ref() == Some(book))
     }
 
     /// The override that a client gets with these keys, also if its limit is retired.

@@ -10,7 +10,7 @@ impl World {
         self.send(commands);
     }
 
-    fn with_clients(mut self, count: usize) -> Self {
+    pub(super) fn with_clients(mut self, count: usize) -> Self {
         self.send(vec![Command::SetCountersMax(1_000_000)]);
         self.charge_clients(0..count);
         self

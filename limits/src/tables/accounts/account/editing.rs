@@ -39,6 +39,13 @@ impl Account {
 
     /// The same for a change that may have happened earlier than now.
     pub fn set_plan_since(&mut self, plan: PeriodPlan, since: Option<SpentAt>, clock: AccountClock<'_>) {
+        // The request that brings the new plan must not be covered by the old one.
+        let last_second = |time: SpentAt| time.seconds().min(clock.today.seconds()).saturating_sub(1);
+        self.replace_plan(plan, since.map(last_second), clock);
+    }
+
+    /// The same with the last second of the old plan, unless that is the present one.
+    pub fn replace_plan(&mut self, plan: PeriodPlan, last_second: Option<u64>, clock: AccountClock<'_>) {
         let newest = self.newest();
         let has_limit = newest.plan().limit == plan.limit || newest.is_balance();
         if !clock.has_terms() {
@@ -52,10 +59,7 @@ impl Account {
             newest.set_plan(plan, open);
             // A period that has just begun has only copied the limit of the one before.
             if !has_limit && !self.has_new_period && clock.level.remembers_former_plans() {
-                let today = clock.today.seconds();
-                // The request that brings the new plan must not be covered by the old one.
-                let last_second = since.map_or(today, |time| time.seconds().min(today).saturating_sub(1));
-                newest.add_former_plan(replaced, last_second);
+                newest.add_former_plan(replaced, last_second.unwrap_or(clock.today.seconds()));
             }
         }
     }

@@ -20,6 +20,7 @@ fn lost_name(reason: Lost) -> &'static str {
         Lost::Restored => "restored",
         Lost::DateSetBack => "date_set_back",
         Lost::Unnamed => "unnamed",
+        Lost::PlanForgotten => "plan_forgotten",
     }
 }
 
@@ -33,6 +34,7 @@ fn why_pending(reason: Pending, verdict: &Completeness) -> String {
         Cause::Grace { until: None } => Some("the grace for late usage is not over".to_owned()),
         Cause::Reservation => Some("a period in the span has a reservation that can still be settled".to_owned()),
         Cause::Upgrade => Some("the cluster is still checking its accounts after an upgrade".to_owned()),
+        Cause::PlanChange => Some("the cluster is still updating its accounts after a change of plans".to_owned()),
         Cause::Loss { .. } => None,
     });
     let causes: Vec<_> = causes.collect();
@@ -67,6 +69,11 @@ fn why_lost(reason: Lost, verdict: &Completeness) -> String {
         Lost::Unnamed => format!(
             "some use{of_limits} was counted while the policy had no accounts, and has no row; compare with your own records"
         ),
+        Lost::PlanForgotten => {
+            "plans changed just before a period in the span ended, and the cluster has forgotten how; \
+                                compare each planLimit with your own records"
+                .to_owned()
+        }
     }
 }
 

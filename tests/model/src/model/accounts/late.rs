@@ -3,9 +3,11 @@
 use quorate_limits::{Charge, CounterId, Date, Enforcement, PlanForgotten, SpentAt};
 
 use super::amounts::Amounts;
+use super::figures::Plan;
 use super::period::Period;
 use super::plans::{RequestTerms, Sender};
 use super::{Account, Accounts};
+use crate::model::books::Book;
 use crate::model::decisions::Line;
 use crate::model::precedence::{Keys, bounded, keys_of};
 use crate::model::{Checked, Event, Model, Violation, ensure};
@@ -49,7 +51,7 @@ impl Account {
         let of_rules = other.as_ref().or(known.as_ref()).filter(|_| !is_forgotten).and_then(|keys| {
             let past = line.terms.iter().filter_map(|terms| terms.past_keys.as_deref()).flat_map(keys_of);
             let all = bounded(keys.clone().into_iter().chain(past).collect());
-            model.limit_at(&self.book, &self.client, all.as_ref().unwrap_or(keys), time)
+            model.limit_at(&self.book, &self.client, all.as_ref().unwrap_or(keys), time).map(|it| it.limit)
         });
         let limit_of = |keys: Keys| model.select(&self.book, &self.client, Some(&keys)).map(|it| it.limit.limit);
         // A deal that the client has today, whatever it names, says nothing about that time.
@@ -75,8 +77,7 @@ impl Account {
         // It overlaps neither the one before, nor a time at which its limit was closed.
         let closings = life.closed_at.iter().copied().filter(|date| *date < open.start);
         let start = closings.chain(previous.map(|previous| previous.end)).fold(bounds.start, u64::max);
-        let (keys, plan) =
-            terms.older.clone().map_or((terms.keys.clone(), terms.plan), |(keys, plan)| (Some(keys), plan));
+        let (keys, plan) = last_terms(model, (&self.book, &self.client), terms, open.start);
         let is_open = open.start <= model.reached && self.is_in_grace(model, open.start);
         (is_missing && is_open && start <= time && bounds.end >= open.start).then(|| Period {
             earlier: open.earlier - 1,
@@ -88,6 +89,20 @@ impl Account {
             ..Period::default()
         })
     }
+}
+
+/// The keys and the plan of a period that is created after its `end`. Its row must not depend on whether it had earlier usage.
+fn last_terms(
+    model: &Model,
+    (book, client): (&Book, &[String]),
+    terms: &RequestTerms,
+    end: u64,
+) -> (Option<Keys>, Plan) {
+    let (keys, present) =
+        terms.older.clone().map_or((terms.keys.clone(), terms.plan), |(keys, plan)| (Some(keys), plan));
+    let known = keys.as_ref().filter(|_| model.horizon(book.policy) < end);
+    let last = known.and_then(|keys| model.limit_at(book, client, keys, end - 1));
+    (keys, last.map_or(present, |limit| Plan::of(&limit)))
 }
 
 fn is_enforced(model: &Model, line: &Line) -> bool {
@@ -156,14 +171,15 @@ impl Accounts {
             };
             return vec![found];
         }
-        let book = &model.books[&model.book_of(line).unwrap()];
+        let name = model.book_of(line).unwrap();
+        let book = &model.books[&name];
         let is_regular = (model.reached, model.leaps.len(), book.closed_at.len()) == (today, 0, 0)
             && terms.calendar.is_some()
             && account.map_or(!self.plain.contains(&line.key.1), |it| it.newest().calendar == terms.calendar);
         let [then, present] = [time, today].map(|date| calendar.bounds(Date::from_seconds(date)));
         let (is_present, is_previous) =
             (then == present, then.end == present.start && today < book.end_of_grace(then.end));
-        let plan = terms.older.as_ref().map_or(terms.plan, |(_, plan)| *plan);
+        let (_, plan) = last_terms(model, (&name, &line.client()), terms, then.end);
         let previous = Period { amounts: Amounts::new(plan, false, 0), ..Period::default() };
         let all = [(is_present, Some(open)), (is_previous, Some(previous)), (!is_present && !is_previous, None)];
         all.into_iter().filter(|(applies, _)| *applies || !is_regular).map(|(_, period)| period).collect()

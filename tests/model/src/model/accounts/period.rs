@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_limits::{AccountChange, AccountPeriod, Calendar, Date};
+use quorate_limits::{AccountChange, AccountPeriod, Calendar};
 
 use super::amounts::Amounts;
 use super::figures::{Entry, Figures, Plan};
@@ -41,8 +41,8 @@ pub struct Period {
     pub amounts: Amounts,
     /// Whether it was charged under an overflow.
     pub has_overflow: bool,
-    /// While it is open, the plan that follows each expiry of an override.
-    pub plans_after_expiries: BTreeMap<Date, Plan>,
+    /// While it is open, the plan that follows each second in which an override expires.
+    pub plans_after_expiries: BTreeMap<u64, Plan>,
     pub former_plans: FormerPlans,
     pub marks: Marks,
     /// Whether it has had overage under a soft plan.
@@ -74,14 +74,16 @@ impl Period {
         self.amounts.plan.soft || (self.has_ended && self.had_soft_overage && has_overage)
     }
 
-    /// Once the date has reached its end it stays ended, with the plan of its last moment.
-    pub fn reach(&mut self, today: u64) {
+    /// Once the date has reached its end it stays ended, with the plan of its last moment. A plan ends when its override expires,
+    /// however late the cluster sees that.
+    pub fn reach(&mut self, model: &Model) {
+        let today = model.today();
         self.latest_date = self.latest_date.max(today);
         self.has_ended |= self.end > 0 && today >= self.end;
-        if self.has_ended {
-            let plans = std::mem::take(&mut self.plans_after_expiries);
-            if let Some((_, plan)) = plans.range(..Date::from_seconds(self.end)).next_back() {
-                self.change_plan(*plan, today);
+        for (second, plan) in std::mem::take(&mut self.plans_after_expiries) {
+            let has_passed = if self.has_ended { second < self.end } else { second < today && model.date().is_some() };
+            if has_passed {
+                self.change_plan(plan, second);
             }
         }
     }

@@ -88,7 +88,7 @@ impl Account {
             (newest.end, newest.calendar, newest.has_ended, self.is_closed) = (end, None, true, true);
             newest.ends_at.0 = 0;
         }
-        newest.reach(model.today());
+        newest.reach(model);
         for period in self.periods.iter_mut().filter(|period| period.has_ended) {
             let end_of_grace = *period.end_of_grace.get_or_insert_with(|| life.end_of_grace(period.end));
             period.is_past_grace |= model.reached.max(period.latest_date) >= end_of_grace;

@@ -105,14 +105,17 @@ impl Account {
         self.selected(model).map_or(stored.plan, |selected| stored.under(Plan::of(&selected.limit)))
     }
 
-    /// The plan that would decide after each expiry of an override of its policy.
-    fn plans_after_expiries(&self, model: &Model) -> BTreeMap<Date, Plan> {
+    /// The plan that would decide after each expiry of an override of its policy. One that is still in force cannot end earlier than
+    /// at the latest date so far.
+    fn plans_after_expiries(&self, model: &Model) -> BTreeMap<u64, Plan> {
         let plan_after = |expiry: Date| {
-            let selected = model.select_after(&self.book, &self.client, self.keys.as_ref(), Some(expiry));
-            (expiry, selected.map_or(self.newest().amounts.plan, |selected| Plan::of(&selected.limit)))
+            let second = expiry.seconds().max(model.reached);
+            let its_end = Date(Date::from_seconds(second + 1).0 - 1);
+            let selected = model.select_after(&self.book, &self.client, self.keys.as_ref(), Some(its_end))?;
+            Some((second, Plan::of(&selected.limit)))
         };
         let objects = model.objects_of(&model.policies[&self.book.policy]);
-        objects.filter_map(|object| object.definition.expires_at).map(plan_after).collect()
+        objects.filter_map(|object| object.definition.expires_at).filter_map(plan_after).collect()
     }
 }
 

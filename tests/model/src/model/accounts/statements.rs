@@ -309,6 +309,8 @@ impl Accounts {
                         || selection.after < self.unbilled.lacked_accounts_until(&page.policy().name)
                 }
                 Lost::Dropped | Lost::Deleted | Lost::DateSetBack => statements.has_cause(model, &selection, *reason),
+                // The model has too few accounts for their update to outlast a log entry.
+                Lost::PlanForgotten => false,
             };
             ensure(verdict.lost.iter().all(has_cause), "a statement reports a loss without a cause", detail)?;
             if verdict.is_complete() {
