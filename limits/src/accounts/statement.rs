@@ -40,7 +40,7 @@ pub enum Lost {
     DateSetBack,
     /// Something was counted without `accounts`, and has not got its client's name.
     Unnamed,
-    /// A period ended before its account had stored a change of plan, and the history has lost that change.
+    /// A period ended before its account had stored a change of plan, and the history has lost the rules of that end.
     PlanForgotten,
 }
 

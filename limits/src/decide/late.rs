@@ -62,8 +62,7 @@ impl DecisionContext<'_> {
         let mut terms = older.unwrap_or_else(|| PastTerms { plan: present.plan, keys: open.account.keys().cloned() });
         // Like a stored period, it has the plan of its last second, and not a deal that has begun since.
         if let Some(keys) = terms.keys.as_ref().filter(|_| self.level.catches_up_plans()) {
-            let entries = entries_of(book, &client, keys);
-            let last = source.plan_at(book, &entries, room.end.saturating_sub(1), clock.reached());
+            let last = self.offered_plan(row, charge, open, keys, room.end.saturating_sub(1));
             terms.plan = last.ok().flatten().unwrap_or(terms.plan);
         }
         let bounds =
@@ -79,6 +78,21 @@ impl DecisionContext<'_> {
     fn older_keys(&self, charge: &Charge, open: &OpenAccount<'_>) -> Option<AccountKeys> {
         let present = open.account.keys().filter(|_| has_older_keys(charge, &open.account, self.account_clock()))?;
         charge.terms()?.keys.as_ref()?.merged_with(present).filter(|keys| keys != present)
+    }
+
+    /// The plan that these keys selected at an earlier time, together with the request's keys that only earlier overrides test.
+    fn offered_plan(
+        &self,
+        row: &PolicyRow,
+        charge: &Charge,
+        open: &OpenAccount<'_>,
+        keys: &AccountKeys,
+        time: u64,
+    ) -> Result<Option<PeriodPlan>, PlanForgotten> {
+        let Some(terms) = charge.terms() else { return Ok(None) };
+        let all = terms.past_keys.as_ref().and_then(|past| past.merged_with(keys));
+        let entries = entries_of(open.book, &open.account.client_values(), all.as_ref().unwrap_or(keys));
+        self.terms_source(row).plan_at(open.book, &entries, time, self.account_clock().reached())
     }
 
     /// The limit of another plan that may cover a report in this period: the one that the period had at the report's time, the one
@@ -109,17 +123,14 @@ impl DecisionContext<'_> {
         // What the period's own keys select today may have begun after the period, as a deal for this client does.
         let is_due_to_report = |limit: &u64| Some(*limit) > plan_of(known.cloned().unwrap_or_default());
         let other = other_keys(charge, known);
-        let by_rules = other.as_ref().or(known).zip(charge.terms()).map_or(Ok(None), |(keys, terms)| {
-            let all = terms.past_keys.as_ref().and_then(|past| past.merged_with(keys));
-            let entries = entries_of(open.book, &open.account.client_values(), all.as_ref().unwrap_or(keys));
-            Ok(self.terms_source(row).plan_at(open.book, &entries, time, reached)?.map(|plan| plan.limit))
-        });
+        let keys = other.as_ref().or(known);
+        let by_rules = keys.map_or(Ok(None), |keys| self.offered_plan(row, charge, open, keys, time));
         let without_history = former.max(other.and_then(plan_of).filter(is_due_to_report));
         // An open reservation may be settled with more than it has reserved.
         let fits = open.account.open_charges(&tally, self.account_clock()).all.count == 0
             && tally.total() + u128::from(amount) <= tally.plan().limit.max(without_history.unwrap_or(0)).into();
         match by_rules {
-            Ok(limit) => Ok(without_history.max(limit.filter(|limit| *limit > tally.plan().limit))),
+            Ok(plan) => Ok(without_history.max(plan.map(|it| it.limit).filter(|limit| *limit > tally.plan().limit))),
             Err(_) if fits || row.policy.enforcement == Enforcement::Shadow => Ok(without_history),
             Err(forgotten) => Err(forgotten),
         }

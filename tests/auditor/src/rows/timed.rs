@@ -173,6 +173,18 @@ fn deal_of_this_month_does_not_cover_the_last_one_whatever_a_report_names() {
 }
 
 #[test]
+fn month_that_a_late_report_creates_has_its_plan_although_another_key_selects_that_now() {
+    let mut shop = Shop::new(&plans_and_packs());
+    shop.wait_until_after("04-01");
+    let mut by_tier = plans_and_packs();
+    by_tier["overrides"][0]["match"][0]["key"] = json!("tier");
+    shop.api.put_policy("plans", &by_tier);
+    shop.credit_for("org=acme,plan=pro,tier=pro", 5000, day("03-31"));
+    let [row] = shop.api.statement(&march()).rows.try_into().unwrap();
+    assert_eq!((row.used, row.plan_limit), (5000, 100_000));
+}
+
+#[test]
 fn late_report_does_not_change_the_plan_of_a_limit_that_has_returned() {
     let mut renamed = plans_and_packs();
     renamed["limits"][0]["name"] = json!("included");

@@ -70,8 +70,8 @@ fn why_lost(reason: Lost, verdict: &Completeness) -> String {
             "some use{of_limits} was counted while the policy had no accounts, and has no row; compare with your own records"
         ),
         Lost::PlanForgotten => {
-            "plans changed just before a period in the span ended, and the cluster has forgotten how; \
-                                compare each planLimit with your own records"
+            "the cluster forgot which plans applied at the end of a period in the span, before it had \
+             updated all accounts; compare planLimit and soft with your own records"
                 .to_owned()
         }
     }

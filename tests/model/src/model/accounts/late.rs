@@ -100,8 +100,11 @@ fn last_terms(
 ) -> (Option<Keys>, Plan) {
     let (keys, present) =
         terms.older.clone().map_or((terms.keys.clone(), terms.plan), |(keys, plan)| (Some(keys), plan));
-    let known = keys.as_ref().filter(|_| model.horizon(book.policy) < end);
-    let last = known.and_then(|keys| model.limit_at(book, client, keys, end - 1));
+    let known = keys.as_ref().zip(terms.past_keys.clone()).filter(|_| model.horizon(book.policy) < end);
+    let last = known.and_then(|(keys, past)| {
+        let all = bounded(keys.clone().into_iter().chain(past).collect());
+        model.limit_at(book, client, all.as_ref().unwrap_or(keys), end - 1)
+    });
     (keys, last.map_or(present, |limit| Plan::of(&limit)))
 }
 

@@ -45,6 +45,8 @@ pub struct RequestTerms {
     dates_keys: bool,
     /// If that time precedes the account's keys and it names others: those, and the plan that they select.
     pub older: Option<(Keys, Plan)>,
+    /// Those of its keys that only overrides from its time or later have tested. `None` if it names no keys at all.
+    pub past_keys: Option<Keys>,
 }
 
 /// How a request treats the keys that an account remembers.
@@ -142,6 +144,7 @@ impl Accounts {
             since: time.unwrap_or(model.today()),
             dates_keys: line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).is_some_and(|keys| !keys.is_empty()),
             older: None,
+            past_keys: line.terms.as_ref().map(|terms| terms.past_keys.as_deref().map_or_default(keys_of)),
             keys: line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).map(keys_of),
             gives_keys: line.terms.is_some(),
             lacks_room: false,
