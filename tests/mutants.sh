@@ -9,7 +9,7 @@ seed=${SEED:-1}
 work=$target/mutants
 files=(--file 'limits/src/**/accounts/**' --file 'limits/src/decide/{accounts,catch_up,denials,late,latest_keys,opening,terms}.rs'
   --file 'limits/src/tables/statements.rs' --file 'limits/src/tables/statements/**')
-slow=(statements::survey:: full_share_refuses_ across_many_changes many_open_reservations events_are_bounded)
+slow=(statements::survey:: lag::bill_does_not full_share_refuses_ across_many_changes many_open_reservations events_are_bounded)
 
 tests/tools.sh mutants
 # A copy, so that an interrupted run leaves no mutant in the work tree.
