@@ -263,12 +263,13 @@ impl Ledger {
         self.customer(org).plans = vec![(Date::MIN, plan)];
     }
 
-    /// Lets time pass, in which trials and reservations expire and months end. No cluster runs before `running_from`.
+    /// Lets time pass, in which trials and reservations expire and months end. No cluster runs before `running_from`,
+    /// but trials end on time all the same.
     pub fn pass(&mut self, running_from: Date, date: Date) {
         for org in ORGS {
             let expiry = self.customers[org].deal.map_or(NEVER, |deal| deal.expires);
             if self.now < expiry && expiry <= date {
-                self.note_plan(org, expiry.max(running_from));
+                self.note_plan(org, expiry);
             }
         }
         while self.month_end <= date {

@@ -176,7 +176,11 @@ impl Year {
         let allowance_of = |plan| self.ledger.customers[key.org].allowance_of(plan, self.ledger.now);
         let own =
             row.map(|row| PLANS.into_iter().find(|plan| row.json["keys"]["plan"] == plan.name).unwrap_or(PLANS[0]));
-        let by_name = other.map(allowance_of).filter(|allowance| Some(*allowance) > own.map(allowance_of));
+        let by_name = if row.is_none() && key.end <= self.ledger.now {
+            named.and_then(|plan| self.ledger.allowance_then(key, plan, key.end - 1))
+        } else {
+            other.map(allowance_of).filter(|allowance| Some(*allowance) > own.map(allowance_of))
+        };
         let plan = named.or(own).unwrap_or_else(|| self.ledger.customers[key.org].plan_at(self.ledger.now));
         let by_time = self.ledger.months[&key].plan_around(time).max(self.ledger.allowance_then(key, plan, time));
         let promised = by_name.max(by_time)?;
