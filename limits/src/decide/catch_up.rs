@@ -19,7 +19,18 @@ const CHANGES_MAX: usize = 16;
 /// A plan with the date at which it began. `None` if the one before stays, as under an exemption.
 type Step = (u64, Option<PeriodPlan>);
 
-impl DecisionContext<'_> {
+impl<'a> DecisionContext<'a> {
+    /// The account in a counter of this policy, with its book. It has [caught up](Self::catch_up).
+    pub fn account_with_book(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
+        let (mut account, book) = self.account_as_stored(policy, id)?;
+        self.catch_up(policy, &mut account, book);
+        Some((account, book))
+    }
+
+    pub fn account_as_stored(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
+        Account::read(id, &self.counters.get(id, policy)?, &self.table.row(policy)?.books, self.account_clock())
+    }
+
     /// Must precede every change of a stored account. A second call changes nothing.
     #[inline(always)]
     pub fn catch_up(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) {

@@ -3,7 +3,7 @@
 use super::DecisionContext;
 use super::latest_keys::LatestKeys;
 use super::new_part::NewAccountPart;
-use super::terms::{AccountTerms, TermsSource};
+use super::terms::AccountTerms;
 use crate::base::date::SpentAt;
 use crate::log::command::{Charge, CounterId};
 use crate::log::resolved::Resolved;
@@ -65,25 +65,7 @@ pub(crate) struct OpenAccount<'a> {
     keys_changed_at: Option<SpentAt>,
 }
 
-impl<'a> DecisionContext<'a> {
-    pub fn terms_source<'r>(&self, row: &'r PolicyRow) -> TermsSource<'r>
-    where
-        'a: 'r,
-    {
-        TermsSource { row, overrides: self.overrides, level: self.level, after: None }
-    }
-
-    /// The account in a counter of this policy, with its book. It has [caught up](Self::catch_up).
-    pub fn account_with_book(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
-        let (mut account, book) = self.account_as_stored(policy, id)?;
-        self.catch_up(policy, &mut account, book);
-        Some((account, book))
-    }
-
-    pub fn account_as_stored(&self, policy: PolicyId, id: CounterId) -> Option<(Account, &'a AccountBook)> {
-        Account::read(id, &self.counters.get(id, policy)?, &self.table.row(policy)?.books, self.account_clock())
-    }
-
+impl DecisionContext<'_> {
     /// Gives an account the latest keys of its client, and its open period the plan that they select. `None` if the policy has gone.
     pub fn update_terms(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) -> Option<()> {
         self.inherit_keys(policy, account, book);

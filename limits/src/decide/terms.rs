@@ -2,6 +2,7 @@
 
 use smallvec::SmallVec;
 
+use super::DecisionContext;
 use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::log::outcome::PlanForgotten;
@@ -36,6 +37,15 @@ pub(crate) struct AccountTerms {
     pub plan: PeriodPlan,
     /// `None` if its stored plan stays.
     pub selection: Option<Selection>,
+}
+
+impl<'a> DecisionContext<'a> {
+    pub fn terms_source<'r>(&self, row: &'r PolicyRow) -> TermsSource<'r>
+    where
+        'a: 'r,
+    {
+        TermsSource { row, overrides: self.overrides, level: self.level, after: None }
+    }
 }
 
 impl TermsSource<'_> {
