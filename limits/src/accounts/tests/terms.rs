@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::feature_level::INVOICES;
 use crate::tables::algorithm::CounterLayout;
 
 pub(super) const FREE: u64 = 1000;
@@ -181,8 +182,9 @@ fn trial_that_ends_leaves_nothing_and_one_that_ends_with_the_month_is_its_plan()
 fn date_that_jumps_over_an_expiry_and_an_end_leaves_the_plan_of_that_end() {
     let expiries = [("2027-03-31T00:00:00Z", FREE), ("2027-04-01T00:00:00Z", PRO), ("2027-04-02T00:00:00Z", PRO)];
     for (expiry, limit) in expiries {
-        for (is_leap, is_for_many) in [(true, false), (true, true), (false, false)] {
-            let mut world = world(billed(vec![monthly()]));
+        let cases = [(true, false), (true, true), (false, false)];
+        for (level, (is_leap, is_for_many)) in cases.into_iter().flat_map(|case| [(INVOICES, case), (LATEST, case)]) {
+            let mut world = world_of_level(level, billed(vec![monthly()]));
             let mut trial = deal(PRO, Some(expiry));
             if is_for_many {
                 trial.matches[0].value = ValueMatch::Prefix("a".to_owned());
@@ -194,9 +196,20 @@ fn date_that_jumps_over_an_expiry_and_an_end_leaves_the_plan_of_that_end() {
             } else {
                 world.advance_to("2027-04-03T00:00:00Z");
             }
-            assert_eq!((world.last_ended().limit, world.row().limit), (limit, FREE), "{expiry}");
+            assert_eq!((world.last_ended().limit, world.row().limit), (limit, FREE), "{expiry}, level {level}");
         }
     }
+}
+
+#[test]
+fn account_that_does_not_know_its_keys_follows_a_trial_that_needs_none() {
+    let mut world = world_of_level_4(billed(vec![monthly()]));
+    assert!(world.admits(&tokens("a", 500)));
+    world.raise(LATEST);
+    world.put_overrides(vec![deal(PRO, Some("2027-03-31T00:00:00Z"))]);
+    assert_eq!(world.row().plan_limit(), PRO);
+    world.set_date("2027-04-03T00:00:00Z");
+    assert_eq!(world.last_ended().plan_limit(), FREE);
 }
 
 #[test]
