@@ -55,7 +55,9 @@ impl<'a> DecisionContext<'a> {
         if stored.is_none() && known.is_none() {
             return None;
         }
-        for (date, plan) in steps.into_iter().skip(stored.unwrap_or(0) + 1) {
+        // After an exemption it may have any plan, also one that only returns later.
+        let is_known_before = steps.first()?.1.is_some();
+        for (date, plan) in steps.into_iter().skip(stored.filter(|_| is_known_before).unwrap_or(0) + 1) {
             if let Some(plan) = plan {
                 account.replace_plan(plan, Some(date), self.account_clock());
             }

@@ -157,6 +157,19 @@ fn statement_says_so_if_the_last_plans_are_forgotten_before_the_pass_has_stored_
     }
 }
 
+#[test]
+fn trial_between_an_exemption_and_the_former_plan_counts_after_an_outage_too() {
+    let exemption = QuotaOverride { limits: Vec::new(), priority: 1, ..trial("0", 0, "2027-03-31T20:00:00Z") };
+    let mut hidden = trial("0", TRIAL, "2027-03-31T21:00:00Z");
+    hidden.name.name = "hidden".to_owned();
+    let mut world = world(soft(1000)).with_clients(1);
+    world.put_overrides(vec![exemption, hidden]);
+    world.set_date("2027-04-01T01:00:00Z");
+    // A plan also covers the hour before it.
+    world.report_all(0..1, "2027-03-31T19:30:00Z");
+    assert_eq!(world.bills(span(MARCH)), [((1000, 0), 1)]);
+}
+
 /// The clients whose bills are compared.
 const WATCHED: usize = 4;
 
@@ -235,8 +248,11 @@ impl World {
     }
 }
 
-/// The watched clients' rows for March and April, in a cluster with this many clients.
-fn rows_after(history: &[(u64, Action)], clients: usize) -> Vec<AccountPeriod> {
+/// The watched clients' rows for March, and their last plans in April, in a cluster with this many clients.
+///
+/// April's overage can differ in the client's favour. If its first request comes during the pass, a period also learns of plans that
+/// have ended before that request, and each of them covers the hour before it.
+fn rows_after(history: &[(u64, Action)], clients: usize) -> (Vec<AccountPeriod>, Vec<u64>) {
     let mut world = world(with_free(1000)).with_clients(clients);
     world.advance_to("2027-03-31T00:00:00Z");
     for (seconds, action) in history {
@@ -246,7 +262,8 @@ fn rows_after(history: &[(u64, Action)], clients: usize) -> Vec<AccountPeriod> {
     while world.machine.state.terms_pass.is_running() {
         world.tick();
     }
-    (0..WATCHED).flat_map(|id| world.periods(&id.to_string(), span([MARCH[0], APRIL[1]]))).collect()
+    let rows = |month| (0..WATCHED).flat_map(|id| world.periods(&id.to_string(), span(month))).collect::<Vec<_>>();
+    (rows(MARCH), rows(APRIL).iter().map(AccountPeriod::plan_limit).collect())
 }
 
 proptest! {
