@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use proptest::test_runner::TestRunner;
 
 use super::*;
 use crate::accounts::tests::late::at;
@@ -266,14 +267,18 @@ fn rows_after(history: &[(u64, Action)], clients: usize) -> (Vec<AccountPeriod>,
     (rows(MARCH), rows(APRIL).iter().map(AccountPeriod::plan_limit).collect())
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(8))]
-
-    /// The log entries are up to two hours apart, so that the pass of the larger cluster takes hours.
-    #[test]
-    fn bill_does_not_depend_on_the_number_of_other_clients(
-        history in prop::collection::vec((prop_oneof![1..3_u64, 1..7200_u64], action()), 30),
-    ) {
+/// The log entries are up to two hours apart, so that the pass of the larger cluster takes hours.
+#[test]
+fn bill_does_not_depend_on_the_number_of_other_clients() {
+    // A case takes most of a second, so this runs fewer than `PROPTEST_CASES`.
+    let usual = ProptestConfig::default();
+    let config = ProptestConfig { cases: usual.cases.div_ceil(16), failure_persistence: None, ..usual };
+    let histories = prop::collection::vec((prop_oneof![1..3_u64, 1..7200_u64], action()), 30);
+    let result = TestRunner::new(config).run(&histories, |history| {
         prop_assert_eq!(rows_after(&history, WATCHED), rows_after(&history, 2 * CLIENTS));
+        Ok(())
+    });
+    if let Err(failure) = result {
+        panic!("{failure}");
     }
 }
