@@ -7,8 +7,8 @@ use super::DecisionContext;
 use super::terms::{TermsSource, entries_of};
 use crate::log::command::CounterId;
 use crate::log::spending::AccountKeys;
-use crate::policy::PolicyId;
 use crate::policy::conditions::KeyValue;
+use crate::policy::{PolicyId, long_value};
 use crate::tables::accounts::cover::PeriodPlan;
 use crate::tables::accounts::{Account, AccountBook, Lag, Tally};
 use crate::tables::override_table::Viewpoint;
@@ -47,12 +47,12 @@ impl<'a> DecisionContext<'a> {
         let client = account.client_values();
         let none = AccountKeys::default();
         let known = account.newest().keys(account.keys());
-        let entries = entries_of(book, &client, known.or_else(|| source.needs_only(&client).then_some(&none))?);
+        let entries = entries_of(book, &client, known.or_else(|| (!source.lacks_an_end(&client)).then_some(&none))?);
         let steps = self.steps(source, account, book, &entries, lag, last)?;
         // An account that was created or written during the lag has one of the later plans already.
         let stored = steps.iter().position(|(_, plan)| *plan == Some(account.newest().plan()));
-        // Otherwise a key that it does not know may have selected its plan.
-        if stored.is_none() && known.is_none() {
+        // Otherwise its plan may depend on the end of a long value, or on a key that the policy has begun to count by.
+        if stored.is_none() && known.is_none() && (book.is_retired() || client.matched().any(long_value::lacks_end)) {
             return None;
         }
         // After an exemption it may have any plan, also one that only returns later.
@@ -103,13 +103,18 @@ impl<'a> DecisionContext<'a> {
         let clock = self.account_clock();
         let key = source.row.key;
         let viewpoint = Viewpoint { reached: clock.reached(), earlier_revision: lag.revision };
-        let horizon = self.overrides.history().earliest_horizon(key, entries);
+        // Without its keys, an account keeps its plan for as long as any override tests such keys.
+        let sure_since = match account.newest().keys(account.keys()) {
+            Some(_) => 0,
+            None => self.overrides.other_keys_untested_since(source.row, lag.since()..=last, viewpoint)?,
+        };
+        let horizon = self.overrides.history().earliest_horizon(key, entries).max(sure_since);
         if horizon > last {
             return None;
         }
         let plan_at = |time| source.plan_in_history(book, entries, time, viewpoint);
         let mut changes = self.overrides.changes(key, entries, lag.since()..=last, viewpoint, self.level);
-        let known_since = account.newest().plan_since().max(account.keys_since());
+        let known_since = account.newest().plan_since().max(account.keys_since()).max(sure_since);
         let latest = if account.has_ended(clock) || book.is_retired() {
             (last, plan_at(last))
         } else if known_since <= last {

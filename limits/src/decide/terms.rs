@@ -88,9 +88,13 @@ impl TermsSource<'_> {
     }
 
     /// Whether the values of a client have all that overrides test.
-    pub fn needs_only(&self, client: &ClientValues) -> bool {
-        let lacks_an_end = || self.has_overrides() && client.matched().any(long_value::lacks_end);
-        !self.tests_other_keys() && !lacks_an_end()
+    fn needs_only(&self, client: &ClientValues) -> bool {
+        !self.tests_other_keys() && !self.lacks_an_end(client)
+    }
+
+    /// Whether an override may test the end of a long value, which an old account has not stored.
+    pub fn lacks_an_end(&self, client: &ClientValues) -> bool {
+        self.has_overrides() && client.matched().any(long_value::lacks_end)
     }
 
     fn has_overrides(&self) -> bool {

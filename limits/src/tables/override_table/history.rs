@@ -2,7 +2,7 @@
 //!
 //! A period knows only the plans that it has had since its first request. All dates are in seconds.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -23,6 +23,8 @@ const KEPT_SECONDS: u64 = 40 * 86_400;
 const BYTES_MAX: u64 = 32 << 20;
 /// How many versions are dropped for their age while one log entry is applied.
 const DROPPED_MAX: usize = 128;
+/// How many versions are examined to find one that was in force at a time.
+pub(super) const EXAMINED_MAX: usize = 16;
 /// The memory of a version in addition to its content, and that of its place in a list.
 const VERSION_BYTES: u64 = 128;
 const PLACE_BYTES: u64 = 32;
@@ -34,6 +36,8 @@ pub(super) enum Version {
     Override {
         entry: OverrideEntry,
         since: u64,
+        /// Whether it had a condition on a key that its policy did not count by.
+        tests_other_keys: bool,
     },
     /// `None` while the policy did not exist, or had no calendar limit with accounts.
     Policy(Arc<PolicyName>, Option<Arc<Policy>>),
@@ -86,6 +90,8 @@ enum List<'a> {
     Policy(PolicyKey),
     /// The overrides of a policy with a condition on this key.
     Testing(PolicyKey, &'a str),
+    /// Those with a condition on any key that the policy does not count by.
+    TestingOtherKeys(PolicyKey),
 }
 
 impl List<'_> {
@@ -194,7 +200,7 @@ impl History {
                 lists.push(List::Policy(PolicyKey::of(&name.namespace, &name.name)).hash());
                 List::Namespace(&name.namespace).hash()
             }
-            Version::Override { entry, .. } => {
+            Version::Override { entry, tests_other_keys, .. } => {
                 let definition = entry.definition()?;
                 let policy = PolicyKey::of(&definition.name.namespace, &definition.policy);
                 let place = (policy, OverrideId(id.0), entry.metadata()?.lead);
@@ -202,6 +208,7 @@ impl History {
                     surplus = self.index.surplus(place, &definition);
                 }
                 lists.extend(definition.matches.iter().map(|condition| List::Testing(policy, &condition.key).hash()));
+                lists.extend(tests_other_keys.then(|| List::TestingOtherKeys(policy).hash()));
                 List::Namespace(&definition.name.namespace).hash()
             }
         };
@@ -240,8 +247,35 @@ impl History {
 
     /// The dates from `since` on at which a policy was changed, in order.
     pub fn policy_changes(&self, policy: PolicyKey, since: u64) -> impl DoubleEndedIterator<Item = u64> {
-        let list = List::Policy(policy).hash();
-        self.lists.range((list, VersionId::first_at(since))..=(list, VersionId(u64::MAX))).map(|(_, id)| id.end())
+        self.ended_in(&List::Policy(policy), since..=u64::MAX).map(VersionId::end)
+    }
+
+    fn ended_in(
+        &self,
+        list: &List<'_>,
+        span: RangeInclusive<u64>,
+    ) -> impl DoubleEndedIterator<Item = VersionId> + use<'_> {
+        let list = list.hash();
+        let to = VersionId(VersionId::first_at(*span.end()).0.saturating_add(VersionId::PER_SECOND - 1));
+        self.lists.range((list, VersionId::first_at(*span.start()))..=(list, to)).map(|(_, id)| *id)
+    }
+
+    /// The latest date in a span at which an override has ended that tested a key which its policy does not count by.
+    pub(super) fn last_end_of_other_keys(&self, policy: PolicyKey, span: RangeInclusive<u64>) -> Option<u64> {
+        self.ended_in(&List::TestingOtherKeys(policy), span).next_back().map(VersionId::end)
+    }
+
+    /// Whether such an override was in force at this time. Also true if too many have come and gone since then. The overrides
+    /// up to the revision [had begun in any case](super::Viewpoint::earlier_revision).
+    pub(super) fn may_have_tested_other_keys(&self, policy: PolicyKey, time: u64, earlier_revision: u64) -> bool {
+        let had_begun = |id| match self.versions.get(&id) {
+            Some(Version::Override { entry, since, .. }) => {
+                *since <= time || entry.metadata().is_some_and(|metadata| metadata.revision <= earlier_revision)
+            }
+            _ => false,
+        };
+        let later = self.ended_in(&List::TestingOtherKeys(policy), time.saturating_add(1)..=u64::MAX);
+        later.enumerate().any(|(examined, id)| examined == EXAMINED_MAX || had_begun(id))
     }
 
     /// `None` if the policy had no accounts then.
@@ -266,7 +300,7 @@ impl History {
     ) -> impl Iterator<Item = (&OverrideEntry, Range<u64>)> {
         let ids = self.index.candidates(policy, entries).map(|id| VersionId(id.0));
         ids.filter(move |id| time < id.end()).filter_map(move |id| match self.versions.get(&id)? {
-            Version::Override { entry, since } => Some((entry, *since..id.end())),
+            Version::Override { entry, since, .. } => Some((entry, *since..id.end())),
             Version::Policy(..) => None,
         })
     }
@@ -292,7 +326,30 @@ mod tests {
             lead: None,
             written_at: 0,
         };
-        Version::Override { entry: OverrideEntry::new(&codec::encode(&definition), metadata), since: 0 }
+        Version::Override {
+            entry: OverrideEntry::new(&codec::encode(&definition), metadata),
+            since: 0,
+            tests_other_keys: false,
+        }
+    }
+
+    #[test]
+    fn other_keys_count_as_tested_while_their_override_lasted_and_before_too_many_others() {
+        let Version::Override { entry, .. } = version("test", ValueMatch::Any) else { unreachable!() };
+        let lasting_from = |since| Version::Override { entry: entry.clone(), since, tests_other_keys: true };
+        let tested = |history: &History| {
+            [9, 10, 19, 20].map(|time| history.may_have_tested_other_keys(PolicyKey::of("test", "p"), time, 0))
+        };
+        let mut history = History::default();
+        history.add(version("test", ValueMatch::Any), 30);
+        history.add(lasting_from(10), 20);
+        for since in (100..).take(EXAMINED_MAX - 1) {
+            history.add(lasting_from(since), since + 1);
+        }
+        assert_eq!(tested(&history), [false, true, true, false]);
+        assert!(history.may_have_tested_other_keys(PolicyKey::of("test", "p"), 9, u64::MAX));
+        history.add(lasting_from(200), 201);
+        assert_eq!(tested(&history), [true, true, true, false]);
     }
 
     fn ends(history: &History) -> Vec<u64> {

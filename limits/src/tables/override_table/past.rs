@@ -6,7 +6,7 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use super::entry::{Metadata, OverrideEntry};
-use super::history::{History, Version};
+use super::history::{EXAMINED_MAX, History, Version};
 use super::{Moment, OverrideTable};
 use crate::base::date::Date;
 use crate::base::level::Level;
@@ -14,6 +14,7 @@ use crate::policy::conditions::{KeyValue, Specificity};
 use crate::policy::quota_override::QuotaOverride;
 use crate::policy::{Limit, Policy, PolicyKey, PolicyName};
 use crate::tables::policy_table::{PolicyRow, PolicyTable};
+use crate::tables::views;
 
 /// A policy and its overrides as they were at a time.
 pub(crate) struct PastRules<'a> {
@@ -55,13 +56,15 @@ impl OverrideTable {
     pub(super) fn keep_ended(&mut self, entry: &OverrideEntry, definition: &QuotaOverride, moment: Moment<'_>) {
         let since = entry.metadata().map_or(0, |metadata| metadata.in_force_since(moment.reached));
         let end = definition.expires_at.map_or(u64::MAX, Date::seconds).min(moment.reached);
+        if !moment.level.remembers_former_plans() || since >= end {
+            return;
+        }
+        let policy = with_periods(moment.policies, &definition.policy_name());
         // Its policy may have been deleted first, and may come back.
-        let is_needed = || {
-            with_periods(moment.policies, &definition.policy_name()).is_some()
-                || self.history.has_policy(PolicyKey::of(&definition.name.namespace, &definition.policy))
-        };
-        if moment.level.remembers_former_plans() && since < end && is_needed() {
-            self.history.add(Version::Override { entry: entry.clone(), since }, end);
+        if policy.is_some() || self.history.has_policy(PolicyKey::of(&definition.name.namespace, &definition.policy)) {
+            let is_other = |key| policy.is_some_and(|policy| !policy.counts_each_value(key));
+            let tests_other_keys = definition.matches.iter().any(|condition| is_other(&condition.key));
+            self.history.add(Version::Override { entry: entry.clone(), since, tests_other_keys }, end);
         }
     }
 
@@ -87,6 +90,26 @@ impl OverrideTable {
         let earlier = self.history.policy_at(row.key, &row.policy, time);
         let mut inline = earlier.iter().flat_map(|policy| &policy.overrides).flat_map(|inline| &inline.matches);
         self.history.has_tested(row.key, key, time) || inline.any(|condition| condition.key == key)
+    }
+
+    /// From when until the end of a span no override has tested a key that the policy does not count by. 0 if none has in the span,
+    /// and `None` if one may have at its end. Only the latest edits of the policy are examined, like those that accounts replay.
+    pub(crate) fn other_keys_untested_since(
+        &self,
+        row: &PolicyRow,
+        span: RangeInclusive<u64>,
+        viewpoint: Viewpoint,
+    ) -> Option<u64> {
+        let splits = |policy| views::splits_counters(policy) || self.facts.splits_counters(row.key, policy);
+        let split_at = |time| self.history.policy_at(row.key, &row.policy, time).is_some_and(splits);
+        if split_at(*span.end())
+            || self.history.may_have_tested_other_keys(row.key, *span.end(), viewpoint.earlier_revision)
+        {
+            return None;
+        }
+        let edits = self.history.policy_changes(row.key, *span.start()).rev().filter(|date| span.contains(date));
+        let by_edit = edits.take(EXAMINED_MAX).find(|date| split_at(date.saturating_sub(1)));
+        Some(by_edit.max(self.history.last_end_of_other_keys(row.key, span)).unwrap_or(0))
     }
 
     /// The present overrides that may match, and those that have ended after this time. Each has the seconds in which it is in force.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_limits::feature_level::EVERYDAY;
 use quorate_limits::{AccountKeys, Date, KeyMatch, Limit, Overridden, Policy, ValueMatch};
 
 use super::Model;
@@ -84,10 +85,22 @@ impl<'o> Candidate<'o> {
     }
 }
 
+/// The keys that these overrides test, and whose values are not in a client's name.
+fn other_keys<'a>(policy: &Policy, overrides: impl Iterator<Item = Candidate<'a>>) -> BTreeSet<&'a str> {
+    let tested = overrides.flat_map(|it| it.matches).map(|condition| &condition.key);
+    let is_address = |key: &String| policy.options.addresses.iter().any(|address| address.key == *key);
+    tested.filter(|key| !policy.count_by.contains(key) || is_address(key)).map(String::as_str).collect()
+}
+
 impl Model {
     /// The overrides that have not expired, in the order that decides a tie. Some may not fit the policy.
     fn candidates<'a>(&'a self, policy: &'a Policy) -> impl Iterator<Item = Candidate<'a>> {
         inline_candidates(policy).chain(self.objects_of(policy).map(Candidate::of))
+    }
+
+    /// Those that last beyond `after`.
+    fn lasting<'a>(&'a self, policy: &'a Policy, after: Option<Date>) -> impl Iterator<Item = Candidate<'a>> {
+        self.candidates(policy).filter(move |it| it.expires_at.is_none() || it.expires_at > after)
     }
 
     /// The override that applies to these values, among those that last beyond `after`.
@@ -97,8 +110,7 @@ impl Model {
         after: Option<Date>,
         value_of: impl Fn(&str) -> Option<&'v str>,
     ) -> Option<(Rank, Candidate<'a>)> {
-        let lasting = self.candidates(policy).filter(|it| it.expires_at.is_none() || it.expires_at > after);
-        let matching = lasting.filter_map(|it| Some((it.rank(&value_of)?, it)));
+        let matching = self.lasting(policy, after).filter_map(|it| Some((it.rank(&value_of)?, it)));
         let fitting = matching.filter(|(_, it)| self.limits(policy, it.overridden).is_some());
         fitting.reduce(|first, next| if next.0 > first.0 { next } else { first })
     }
@@ -113,14 +125,7 @@ impl Model {
     pub(super) fn keys_to_send<'a>(&'a self, policy: &'a Policy, time: Option<u64>) -> BTreeSet<&'a str> {
         let inline = time.and_then(|time| self.policy_at(policy, time)).into_iter().flat_map(inline_candidates);
         let ended = time.into_iter().flat_map(|time| self.ended_after(policy, time)).map(Candidate::of);
-        let tested = self
-            .candidates(policy)
-            .chain(inline)
-            .chain(ended)
-            .flat_map(|it| it.matches)
-            .map(|condition| &condition.key);
-        let is_address = |key: &String| policy.options.addresses.iter().any(|address| address.key == *key);
-        tested.filter(|key| !policy.count_by.contains(key) || is_address(key)).map(String::as_str).collect()
+        other_keys(policy, self.candidates(policy).chain(inline).chain(ended))
     }
 
     /// What would decide now for the account of a client with these keys; an account without `keys` is unsure of them.
@@ -138,7 +143,9 @@ impl Model {
         after: Option<Date>,
     ) -> Option<Selected> {
         let policy = &self.policies[&book.policy];
-        if self.books[book].is_retired() || (keys.is_none() && !self.remembered_keys(policy).is_empty()) {
+        // Below that level, an outage hides that the keys have lost their effect.
+        let needed = other_keys(policy, self.lasting(policy, after.filter(|_| self.feature_level >= EVERYDAY)));
+        if self.books[book].is_retired() || (keys.is_none() && !needed.is_empty()) {
             return None;
         }
         let winner = self.winner(policy, after, |key| value_in(book, client, keys, key)).map(|(_, winner)| winner);
