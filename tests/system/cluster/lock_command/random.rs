@@ -89,8 +89,9 @@ impl Run {
             pause(Duration::from_millis(10)).await;
         }
         pause(self.delay).await;
+        // Looked up once, so that CONT reaches the process that was stopped, even if the command has begun in between.
+        let supervisor = parent().filter(|parent| state(*parent).is_some_and(|(_, above)| above == id.to_string()));
         let send = |signal| {
-            let supervisor = parent().filter(|parent| state(*parent).is_some_and(|(_, above)| above == id.to_string()));
             // It may have ended in this moment.
             let _ = match (self.target, supervisor) {
                 (Target::Supervisor, Some(supervisor)) => kill_process(supervisor, signal),
