@@ -7,7 +7,7 @@ source "$(dirname "$0")/common.sh"
 wanted=${MUTANTS:-100}
 seed=${SEED:-1}
 work=$target/mutants
-files=(--file 'limits/src/**/accounts/**' --file 'limits/src/decide/{accounts,catch_up,denials,late,latest_keys,opening,terms}.rs'
+files=(--file 'limits/src/**/accounts/**' --file 'limits/src/decide/{accounts,catch_up,denials,late,latest_keys,opening,terms,unknown_keys}.rs'
   --file 'limits/src/tables/statements.rs' --file 'limits/src/tables/statements/**')
 slow=(statements::survey:: lag::bill_does_not full_share_refuses_ across_many_changes many_open_reservations events_are_bounded)
 

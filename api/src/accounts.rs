@@ -67,8 +67,8 @@ pub struct PeriodAnswer {
     pub reserved: u64,
     /// What is used beyond `limit + granted`. Reports, settlements and negative grants cause it on hard limits too.
     pub overage: u64,
-    /// Whether the period can no longer change: it has ended, its grace time is over, and none of its reservations can
-    /// be settled.
+    /// Whether the period can no longer change: it has ended, its grace time is over, none of its reservations can be
+    /// settled, and the cluster is not updating its plan.
     #[serde(rename = "final")]
     pub is_final: bool,
     /// The keys that select the client's override, such as `plan`, with the values that the account
@@ -127,15 +127,15 @@ pub struct PeriodList {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub adjustments: Option<Vec<AdjustmentAnswer>>,
-    /// Only in a list of ended periods: whether no period of the requested time span is missing, and all are final. A
-    /// list is complete only if each of its pages says so.
+    /// Only in a list of ended periods: whether no period of the requested time span is missing, all are final, and
+    /// their plans are known. A list is complete only if each of its pages says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete: Option<bool>,
     /// Why the list is not complete yet. Each sentence begins with `not_ended:` or `not_final:`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<String>,
     /// Why the list may never be complete. Each sentence begins with `dropped:`, `deleted:`, `restored:`,
-    /// `date_set_back:`, `unnamed:` or `plan_forgotten:`.
+    /// `date_set_back:`, `unnamed:`, `plan_forgotten:` or `keys_unknown:`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
 }

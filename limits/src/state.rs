@@ -223,7 +223,7 @@ impl ReplicatedState {
             hasher.write(&codec::encode(&self.withdrawals.to_stored()));
         }
         if self.level.catches_up_plans() {
-            hasher.write(&codec::encode(&(&self.plan_lag, &self.statements.forgotten_plans)));
+            hasher.write(&codec::encode(&(&self.plan_lag, &self.statements.stale_plans)));
         }
         if !self.bindings.is_unused() {
             hasher.write(&codec::encode(&self.bindings.to_stored()));

@@ -201,7 +201,8 @@ impl AccountPage {
     }
 
     /// Whether the list of a span is complete, for all limits or for those with this name. `None` for open periods, and below
-    /// [`INVOICES`](crate::base::level::INVOICES). Only the page of one client disregards the reservations of others.
+    /// [`INVOICES`](crate::base::level::INVOICES). Only the page of one client disregards the reservations and
+    /// the unknown keys of others.
     pub fn completeness(&self, span: PeriodSpan, name: Option<&str>) -> Option<Completeness> {
         let PeriodSpan::Ended { after, by } = span else { return None };
         let policy = self.policy.0;
@@ -229,6 +230,9 @@ impl AccountPage {
             self.is_lagging(ends).then_some(Cause::PlanChange),
         ];
         let mut verdict = statement.lost(&self.statements, clock);
+        if self.is_of_one_client && !self.has_lacked_keys(row, ends, name) {
+            verdict.lost.retain(|reason| *reason != Lost::KeysUnknown);
+        }
         verdict.pending.extend((by.seconds() > clock.reached()).then_some(Pending::NotEnded));
         verdict.pending.extend(not_final.iter().any(Option::is_some).then_some(Pending::NotFinal));
         verdict.causes.extend(not_final.into_iter().flatten());
@@ -237,6 +241,13 @@ impl AccountPage {
             verdict.lost.insert(0, Lost::Dropped);
         }
         Some(verdict)
+    }
+
+    fn has_lacked_keys(&self, row: &PolicyRow, ends: EndRange, name: Option<&str>) -> bool {
+        let accounts =
+            self.accounts.iter().filter_map(|(id, value)| Account::read(*id, value, &row.books, self.clock()));
+        let mut named = accounts.filter(|(_, book)| name.is_none_or(|name| name == &*book.name));
+        named.any(|(account, _)| account.periods_that_lacked_keys().any(|tally| ends.contains(tally.end())))
     }
 
     /// The periods of its accounts, those of each in the order of time. Only a page that is not one client's is in the order

@@ -3,10 +3,12 @@
 mod legacy;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::draft::Draft;
+use super::statement::note_unknown_keys;
 use super::{inherit_keys, terms_source};
 use crate::base::date::Date;
 use crate::log::command::CounterId;
@@ -26,24 +28,29 @@ pub(crate) fn note_overrides(state: &mut ReplicatedState, change: &OverrideChang
     if state.register.opened == 0 {
         return;
     }
-    note_edit(state);
-    let is_large = change.put.len() + change.delete.len() > QUEUED_OVERRIDES_MAX;
+    let mut changed = Vec::new();
     let deletions = change.delete.iter().map(|name| (name, None));
     for (name, new) in deletions.chain(change.put.iter().map(|it| (&it.name, Some(it)))) {
         let old = state.overrides.find(name).map(|stored| stored.definition);
-        if old.as_ref() == new {
-            continue;
+        if old.as_ref() != new {
+            changed.extend(old.into_iter().chain(new.cloned()));
         }
-        if !old.iter().chain(new).all(|definition| enqueue_accounts(state, definition, is_large)) {
-            return state.terms_pass.start();
-        }
+    }
+    note_edit(state, policies_of(state, &changed));
+    let is_large = change.put.len() + change.delete.len() > QUEUED_OVERRIDES_MAX;
+    if !changed.iter().all(|definition| enqueue_accounts(state, definition, is_large)) {
+        state.terms_pass.start();
     }
 }
 
-/// Notes that plans change now. The caller queues the accounts, or starts the pass.
-pub(crate) fn note_edit(state: &mut ReplicatedState) {
+fn policies_of(state: &ReplicatedState, overrides: &[QuotaOverride]) -> BTreeSet<PolicyId> {
+    overrides.iter().filter_map(|it| Some(state.table.find(&it.policy_name())?.0)).collect()
+}
+
+/// Notes that the plans of these policies change now. The caller queues the accounts, or starts the pass.
+pub(crate) fn note_edit(state: &mut ReplicatedState, policies: BTreeSet<PolicyId>) {
     if state.level.catches_up_plans() {
-        let lag = Lag::new(state.overrides.revision(), state.account_clock());
+        let lag = Lag::new(state.overrides.revision(), policies, state.account_clock());
         state.plan_lag.note(&lag);
     }
 }
@@ -51,20 +58,23 @@ pub(crate) fn note_edit(state: &mut ReplicatedState) {
 /// Notes which accounts the overrides concern that are about to expire. The date was `before` until this log entry.
 pub(crate) fn note_expiries(state: &mut ReplicatedState, before: Option<Date>) {
     let mut date = state.date.at(state.now);
+    let mut since = None;
     if let Some(before) = before {
-        let clock = state.account_clock();
+        let today = state.account_clock().today;
         if !state.level.catches_up_plans() {
             legacy::store_last_plans(state, before);
         } else if let Some(expiry) = state.overrides.next_expiry() {
             // Periods end at whole minutes, even if the date is not confirmed.
-            date = date.or((before.seconds() / 60 < clock.today.seconds() / 60).then_some(clock.today));
-            if state.overrides.due(date).next().is_some() {
-                let then = AccountClock { today: before.max(expiry), ..clock };
-                state.plan_lag.note(&Lag::new(state.overrides.revision(), then));
-            }
+            date = date.or((before.seconds() / 60 < today.seconds() / 60).then_some(today));
+            since = Some(before.max(expiry));
         }
     }
     let due: Vec<_> = state.overrides.due(date).take(QUEUED_OVERRIDES_MAX + 1).collect();
+    if let Some(since) = since.filter(|_| !due.is_empty()) {
+        let then = AccountClock { today: since, ..state.account_clock() };
+        let lag = Lag::new(state.overrides.revision(), policies_of(state, &due), then);
+        state.plan_lag.note(&lag);
+    }
     // Those beyond the bound lose their effect now too, and may be of any policy.
     if due.len() > QUEUED_OVERRIDES_MAX || !due.iter().all(|definition| enqueue_accounts(state, definition, false)) {
         state.terms_pass.start();
@@ -119,7 +129,8 @@ pub(crate) fn refresh_terms(state: &mut ReplicatedState) {
     if state.terms_pass.has_work() {
         refresh_next(state);
     }
-    if !state.terms_pass.is_running() {
+    // Overrides that have lost their effect in this lag may still have to name their policies.
+    if !state.terms_pass.is_running() && !state.overrides.has_unmarked_expiries() {
         state.plan_lag = PlanLag::default();
     }
 }
@@ -135,29 +146,33 @@ fn refresh_next(state: &mut ReplicatedState) {
     for (policy, id) in state.terms_pass.take_accounts(&state.counters) {
         refresh(state, policy, id);
     }
-    if !had_wrapped && state.terms_pass.has_wrapped() {
+    if !had_wrapped && state.terms_pass.has_wrapped() && !state.overrides.has_unmarked_expiries() {
         state.plan_lag.begin_lap();
     }
 }
 
-/// `None` if the account has gone, or stays unchanged.
+/// `None` if the account has gone.
 fn refresh(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) -> Option<()> {
     note_forgotten_plans(state, policy, id);
     let context = state.decision_context(state.now);
     let (mut account, book) = context.account_as_stored(policy, id)?;
     let before = account.newest().clone();
     context.catch_up(policy, &mut account, book);
+    let has_new_mark = context.mark_if_change_needs_keys(policy, &mut account, book);
     let has_new_keys = inherit_keys(state, policy, &mut account, book);
     terms_source(state, policy)?.update(&mut account, book, state.account_clock());
-    if !has_new_keys && *account.newest() == before {
-        return None;
+    let has_marks = account.periods_that_lacked_keys().next().is_some();
+    if has_new_mark || has_new_keys || *account.newest() != before {
+        Draft::new(state, policy, account, book).finish().commit(state);
     }
-    Draft::new(state, policy, account, book).finish().commit(state);
+    if has_marks {
+        note_unknown_keys(state, policy, id);
+    }
     Some(())
 }
 
 fn note_forgotten_plans(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) {
     for end in state.decision_context(state.now).ends_with_forgotten_plans(policy, id) {
-        Arc::make_mut(&mut state.statements).forgotten_plans.entry(policy).or_default().add(EndRange::only(end));
+        Arc::make_mut(&mut state.statements).stale_plans.entry(policy).or_default().forgotten.add(EndRange::only(end));
     }
 }

@@ -42,6 +42,8 @@ pub enum Lost {
     Unnamed,
     /// A period ended before its account had stored a change of plan, and the history has lost the rules of that end.
     PlanForgotten,
+    /// The plan of a period had to be looked up while its account did not know the keys that overrides test.
+    KeysUnknown,
 }
 
 /// What lies behind a reason, for its message.
@@ -169,8 +171,11 @@ impl Statement<'_> {
         verdict.lost.extend(statements.restores().any(is_affected).then_some(Lost::Restored));
         verdict.lost.extend(is_set_back.then_some(Lost::DateSetBack));
         verdict.add_loss(Lost::Unnamed, &losses, |it| it.has_unnamed(ends));
-        let forgotten = statements.forgotten_plans.get(&self.policy).filter(|forgotten| forgotten.meet(ends));
-        verdict.lost.extend(forgotten.map(|_| Lost::PlanForgotten));
+        if let Some(stale) = statements.stale_plans.get(&self.policy) {
+            verdict.lost.extend(stale.forgotten.meet(ends).then_some(Lost::PlanForgotten));
+            let lacks_keys = |book: &AccountBook| stale.without_keys.get(&book.number).is_some_and(|it| it.meet(ends));
+            verdict.lost.extend(self.books().any(lacks_keys).then_some(Lost::KeysUnknown));
+        }
         verdict
     }
 
@@ -214,6 +219,21 @@ pub(crate) fn note_period(state: &mut ReplicatedState, policy: PolicyId, id: Cou
         }
         Some(())
     });
+    if new_part == NewAccountPart::End {
+        note_unknown_keys(state, policy, id);
+    }
+}
+
+/// Must follow the write of an account in which a period has lacked its keys, or such a period has got another end.
+pub(super) fn note_unknown_keys(state: &mut ReplicatedState, policy: PolicyId, id: CounterId) {
+    change_statements(state, |state, statements| {
+        let (account, book) = load(state, policy, id)?;
+        for end in account.periods_that_lacked_keys().flat_map(|tally| book.possible_ends(tally.bounds())) {
+            let plans = Arc::make_mut(statements).stale_plans.entry(policy).or_default();
+            plans.without_keys.entry(book.number).or_default().add(EndRange::only(end));
+        }
+        Some(())
+    });
 }
 
 /// Must follow a settlement that has raised a plain calendar counter from 0, in the period with this end. Its reservation may be
@@ -239,8 +259,7 @@ pub(crate) fn note_deletion(state: &mut ReplicatedState, policy: PolicyId, id: C
         }
         // Its use would have been invoiced at its end.
         if book.calendar.is_some() && !account.has_ended(clock) && (newest.total() > 0 || newest.drawn() > 0) {
-            let closing = book.closes_at().filter(|date| (newest.start() + 1..newest.end()).contains(date));
-            closing.into_iter().chain([newest.end()]).for_each(|end| ends.add(EndRange::only(end)));
+            book.possible_ends(newest.bounds()).for_each(|end| ends.add(EndRange::only(end)));
         }
         let secret = &state.settings.secret;
         let client = account.client(book).iter().map(|(key, value)| KeyDigest::of(secret, key, value)).collect();

@@ -197,7 +197,7 @@ impl DecisionContext<'_> {
         let AccountCharge { charged, first, is_only_for_keys, is_added, .. } = own;
         let ChargedLimit { charge, limit, id, .. } = charged;
         let weight = open.weight;
-        let may_be_stale = open.may_lack_keys || self.may_have_stale_plan(charge);
+        let may_be_stale = open.needs_refresh || self.may_have_stale_plan(charge);
         let value = if is_denied {
             None
         } else if is_added {

@@ -27,6 +27,21 @@ pub(crate) enum Placement {
 impl DecisionContext<'_> {
     /// Creates the period if necessary.
     pub fn place(&self, row: &PolicyRow, charge: &Charge, open: &mut OpenAccount<'_>) -> Placement {
+        let placement = self.find_period(row, charge, open);
+        let period = match placement {
+            Placement::Open => {
+                (open.is_plan_guessed || open.account.keys().is_none()).then(|| open.account.newest_id())
+            }
+            Placement::Ended(period) => Some(period),
+            Placement::Final => None,
+        };
+        if let Some((period, time)) = period.zip(charge.time()) {
+            self.mark_if_request_needs_keys(row, open, period, time.seconds());
+        }
+        placement
+    }
+
+    fn find_period(&self, row: &PolicyRow, charge: &Charge, open: &mut OpenAccount<'_>) -> Placement {
         let clock = self.account_clock();
         let book = open.book;
         let before = open.account.newest().start().min(clock.today.seconds());

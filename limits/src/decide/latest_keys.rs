@@ -24,12 +24,7 @@ pub(super) struct LatestKeys {
 impl DecisionContext<'_> {
     /// Gives an account the keys of its client's latest other account, if those are newer. Returns whether they are.
     pub fn inherit_keys(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) -> bool {
-        // The accounts of present limits get their keys together, so they can differ only after an edit of the policy.
-        let may_be_stale =
-            |row: &&PolicyRow| account.keys_revision() < row.revision && row.books.all().nth(1).is_some();
-        let row = self.table.row(policy).filter(may_be_stale).filter(|_| !book.is_retired());
-        let latest = row.and_then(|_| self.latest_keys(policy, book, &account.client_values()));
-        let Some(latest) = latest.filter(|latest| latest.revision > account.keys_revision()) else { return false };
+        let Some(latest) = self.newer_keys(policy, account, book) else { return false };
         // Empty ones may come from a report that has only left out the plan, which the account still stores.
         let Some(keys) = latest.keys.filter(|keys| !keys.is_empty() || account.keys().is_some()) else { return false };
         account.set_keys(Some(&keys), self.account_clock());
@@ -40,6 +35,21 @@ impl DecisionContext<'_> {
         account.set_keys_revision(latest.revision);
         self.drop_keys_without_room(policy, account, book);
         true
+    }
+
+    /// Whether an account does not know its keys, or its client has since sent others that no account knows.
+    pub(super) fn lacks_latest_keys(&self, policy: PolicyId, account: &Account, book: &AccountBook) -> bool {
+        account.keys().is_none() || self.newer_keys(policy, account, book).is_some_and(|newer| newer.keys.is_none())
+    }
+
+    #[inline(always)]
+    fn newer_keys(&self, policy: PolicyId, account: &Account, book: &AccountBook) -> Option<LatestKeys> {
+        // The accounts of present limits get their keys together, so they can differ only after an edit of the policy.
+        let may_be_stale =
+            |row: &&PolicyRow| account.keys_revision() < row.revision && row.books.all().nth(1).is_some();
+        self.table.row(policy).filter(may_be_stale).filter(|_| !book.is_retired())?;
+        let latest = self.latest_keys(policy, book, &account.client_values());
+        latest.filter(|latest| latest.revision > account.keys_revision())
     }
 
     /// No share refuses a client that has an account, so longer keys would otherwise be a way to fill the memory.

@@ -17,6 +17,7 @@ mod reserved_credit;
 mod shares;
 pub mod slots;
 mod terms;
+mod unknown_keys;
 mod variants;
 mod writes;
 

@@ -42,9 +42,12 @@ struct NewAccount {
     other_calendar: Option<Calendar>,
     /// See [`OpenAccount::has_new_keys`].
     has_new_keys: bool,
+    /// See [`OpenAccount::is_plan_guessed`].
+    is_plan_guessed: bool,
 }
 
 /// An account whose newest period is the one that a request charges.
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct OpenAccount<'a> {
     pub account: Account,
     pub book: &'a AccountBook,
@@ -59,8 +62,11 @@ pub(crate) struct OpenAccount<'a> {
     pub unresolved: Option<Calendar>,
     /// Whether it would replace a [corrupt](Account::is_corrupt) account, and so must not be stored.
     pub is_corrupt: bool,
-    /// Whether it has refused the keys of a late request, which another account of its client may take. It must then be refreshed.
-    pub may_lack_keys: bool,
+    /// Whether it has refused the keys of a late request, which another account of its client may take, or whether statements must
+    /// learn that a period has lacked its keys.
+    pub needs_refresh: bool,
+    /// Whether a report or an adjustment has given it a plan without the keys that it may have left out.
+    pub(super) is_plan_guessed: bool,
     /// The request's time, if it has changed the account's keys. Their plan applies from then on.
     keys_changed_at: Option<SpentAt>,
 }
@@ -88,7 +94,16 @@ impl DecisionContext<'_> {
     }
 
     /// The account that a charge has for a limit, or would get. `None` if the limit counts without accounts.
+    #[inline(always)]
     pub fn open_account<'r>(&self, target: AccountTarget<'r, '_>, purpose: Purpose) -> Option<OpenAccount<'r>> {
+        let mut open = self.load_or_create(target, purpose);
+        if let Some(open) = open.as_mut().filter(|open| open.is_plan_guessed) {
+            self.mark_if_request_needs_keys(target.row, open, open.account.newest_id(), self.account_clock().reached());
+        }
+        open
+    }
+
+    fn load_or_create<'r>(&self, target: AccountTarget<'r, '_>, purpose: Purpose) -> Option<OpenAccount<'r>> {
         let AccountTarget { row, charge, limit, id } = target;
         let book = row.books.of_limit(&limit.name, self.now)?;
         let stored = self.counters.get(id, charge.policy);
@@ -99,7 +114,8 @@ impl DecisionContext<'_> {
         let Some((mut account, _)) = stored.as_ref().and_then(|value| Account::read(id, value, &row.books, clock))
         else {
             row.policy.options.accounts.as_ref()?;
-            let NewAccount { mut account, other_calendar, has_new_keys } = self.new_account(target, book, purpose);
+            let NewAccount { mut account, other_calendar, has_new_keys, is_plan_guessed } =
+                self.new_account(target, book, purpose);
             let brought = other_calendar.as_ref().and_then(|it| Some((it, charge.other_period(it, clock.today)?)));
             if let Some(own) = &limit.calendar {
                 let (calendar, present) = brought.unwrap_or((own, present?));
@@ -119,16 +135,19 @@ impl DecisionContext<'_> {
                 has_new_keys,
                 unresolved,
                 is_corrupt,
-                may_lack_keys: false,
+                needs_refresh: false,
+                is_plan_guessed,
                 keys_changed_at: None,
             });
         };
         self.catch_up(charge.policy, &mut account, book);
         let number = account.newest().number();
         let end = account.newest().end();
-        if merges_keys(charge, purpose) {
+        let is_merging = merges_keys(charge, purpose);
+        if is_merging {
             self.inherit_keys(charge.policy, &mut account, book);
         }
+        let has_lacked_keys = is_merging && self.lacks_latest_keys(charge.policy, &account, book);
         let time = charge.time();
         let keys_before = time.and_then(|_| account.keys().cloned());
         let is_merged = take_keys(&mut account, row, charge, purpose, clock);
@@ -158,8 +177,10 @@ impl DecisionContext<'_> {
         if !keeps_plan {
             account.set_plan_since(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), keys_changed_at, clock);
         }
+        let is_plan_guessed =
+            (has_lacked_keys || (is_merging && account.keys().is_none())) && self.may_omit_keys(row, charge);
         self.drop_keys_without_room(charge.policy, &mut account, book);
-        let may_lack_keys =
+        let needs_refresh =
             time.is_some() && account.keys_revision() < row.revision && self.level.remembers_former_plans();
         // Only a new period needs the history.
         let is_corrupt = new_part == NewAccountPart::Period && stored.as_ref().is_some_and(Account::is_corrupt);
@@ -171,7 +192,8 @@ impl DecisionContext<'_> {
             has_new_keys: false,
             unresolved,
             is_corrupt,
-            may_lack_keys,
+            needs_refresh,
+            is_plan_guessed,
             keys_changed_at,
         })
     }
@@ -219,9 +241,11 @@ impl DecisionContext<'_> {
             }
         }
         let other_calendar = selected.calendar.as_ref().filter(|_| selected.calendar != limit.calendar).cloned();
+        let lacks_keys = latest.as_ref().is_some_and(|latest| latest.keys.is_none() || keys.is_none());
+        let is_plan_guessed = lacks_keys && merges_keys(charge, purpose) && self.may_omit_keys(row, charge);
         // Otherwise denied requests could create any number of accounts.
         let has_new_keys = latest.is_some_and(|latest| !latest.is_shared && latest.keys != keys);
-        NewAccount { account, other_calendar, has_new_keys }
+        NewAccount { account, other_calendar, has_new_keys, is_plan_guessed }
     }
 
     /// Gives a new account its first period. It takes over what the `stored` counter has counted in that.

@@ -106,6 +106,14 @@ impl TermsSource<'_> {
         self.row.splits_counters || self.overrides.splits_counters(self.row)
     }
 
+    /// Whether an override tests a key that is neither among these nor among the values of a client.
+    pub fn tests_more_than(&self, keys: &AccountKeys) -> bool {
+        let policy = &self.row.policy;
+        let is_missing = |key: &str| !policy.counts_each_value(key) && keys.iter().all(|(own, _)| own != key);
+        let mut inline = policy.overrides.iter().flat_map(|inline| &inline.matches);
+        inline.any(|condition| is_missing(&condition.key)) || self.overrides.tests_more_than(self.row, keys)
+    }
+
     /// What a request of this client with these keys would be matched with. `None` for an exemption.
     pub fn select(&self, book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> Option<Selection> {
         let overridden = self.override_for(book, client, keys);
@@ -149,11 +157,12 @@ impl TermsSource<'_> {
         limits.iter().find(|limit| book.is_of(limit, &rules.policy.count_by)).map(PeriodPlan::of)
     }
 
-    /// Whether the client of an account would get another override without the keys that it remembers.
+    /// Whether the client of an account may get another override without the keys that it remembers.
     pub fn needs_keys(&self, account: &Account, book: &AccountBook) -> bool {
         let client = account.client_values();
         let override_for = |keys: &AccountKeys| self.override_for(book, &client, keys);
-        account.keys().is_some_and(|keys| override_for(keys) != override_for(&AccountKeys::default()))
+        let select_an_override = |keys| override_for(keys) != override_for(&AccountKeys::default());
+        account.keys().map_or_else(|| self.tests_other_keys(), select_an_override)
     }
 
     fn override_for(&self, book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> Overridden {

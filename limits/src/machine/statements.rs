@@ -1,6 +1,7 @@
 //! Records in the [`Statements`] what concerns many accounts together: a new feature level, a change of policies, and a restore.
 //! What needs their counters is left to the [survey](super::survey).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::survey::{self, SurveyedBook, has_counters};
@@ -94,17 +95,17 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
         if after.is_none() && statements.varied_calendars.contains(&policy) {
             Arc::make_mut(&mut statements).varied_calendars.remove(&policy);
         }
-        if after.is_none() && statements.forgotten_plans.contains_key(&policy) {
-            Arc::make_mut(&mut statements).forgotten_plans.remove(&policy);
+        if after.is_none() && statements.stale_plans.contains_key(&policy) {
+            Arc::make_mut(&mut statements).stale_plans.remove(&policy);
         }
     }
     for (policy, _) in table.rows().filter(|(_, row)| row.revision > before.revision() && varies_calendar(state, row)) {
         Arc::make_mut(&mut statements).varied_calendars.insert(policy);
     }
     let clock = state.account_clock();
-    let mut has_edit = false;
+    let mut edited = BTreeSet::new();
     for (policy, row) in table.rows_with_books().filter(|(_, row)| row.revision > before.revision()) {
-        has_edit = true;
+        edited.insert(policy);
         for surveyed in SurveyedBook::all_of(policy, row).filter(|surveyed| surveyed.book.opens_accounts()) {
             let book = surveyed.book;
             let was_open = find_book(before, policy, book).is_some_and(AccountBook::opens_accounts);
@@ -117,8 +118,8 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
         Arc::make_mut(&mut statements).bound_gone_policies(table, clock);
     }
     state.statements = statements;
-    if has_edit {
-        note_edit(state);
+    if !edited.is_empty() {
+        note_edit(state, edited);
         state.terms_pass.start();
     }
 }
@@ -133,6 +134,9 @@ fn follow_books(state: &ReplicatedState, statements: &mut Statements, policy: Po
         let is_edited = find_book(&state.table, policy, book).is_some_and(|after| after.calendar != book.calendar);
         if is_edited && state.level.marks_all_running_periods() {
             statements.varied_calendars.insert(policy);
+        }
+        if let Some(stale) = statements.stale_plans.get_mut(&policy) {
+            stale.follow_book(book, find_book(&state.table, policy, book));
         }
         if let Some(closed) = book.closings().map(|closing| closing.date).filter(|date| *date <= clock.peak()).max()
             && !stays(book)

@@ -53,9 +53,18 @@ pub(crate) struct Statements {
     /// Snapshots have it from version 6, behind the rest.
     #[serde(skip)]
     pub deletions: Deletions,
-    /// The ends of periods whose last plan is unknown. Snapshots have it from version 6, too.
+    /// Snapshots have it from version 6, too.
     #[serde(skip)]
-    pub forgotten_plans: BTreeMap<PolicyId, EndRanges>,
+    pub stale_plans: BTreeMap<PolicyId, StalePlans>,
+}
+
+/// The ends of a policy's periods that may have the wrong plan.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StalePlans {
+    /// The history has lost their rules.
+    pub forgotten: EndRanges,
+    /// They have [lacked their keys](crate::tables::accounts::Tally::has_lacked_keys). By the number of their book.
+    pub without_keys: BTreeMap<u64, EndRanges>,
 }
 
 /// The latest change of the date that may have moved periods. Only their accounts know where they end now.
@@ -64,6 +73,19 @@ struct DateJump {
     at: ClusterTime,
     /// The earliest date to which any has gone, in seconds. No earlier end has moved.
     earliest: u64,
+}
+
+impl StalePlans {
+    /// Follows an edit of a book, which has gone if nothing is `after` it. Its retirement may cut a period short.
+    pub fn follow_book(&mut self, before: &AccountBook, after: Option<&AccountBook>) {
+        let Some(after) = after else { return drop(self.without_keys.remove(&before.number)) };
+        if let Some(closing) = after.closes_at().filter(|date| before.closes_at() != Some(*date))
+            && let Some(ends) = self.without_keys.get_mut(&before.number)
+            && ends.meet(EndRange::between(closing, u64::MAX))
+        {
+            ends.add(EndRange::only(closing));
+        }
+    }
 }
 
 impl Statements {

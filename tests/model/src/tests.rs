@@ -58,7 +58,7 @@ fn assert_allowed(what: &str, steps: u64, prepare: fn(&mut History)) -> BTreeMap
                 }
             }
         }
-        for event in Event::OF_LOCKOUTS.into_iter().chain(Event::OF_ACCOUNTS) {
+        for event in Event::OF_LOCKOUTS.into_iter().chain(Event::OF_ACCOUNTS).chain(Event::OF_PLANS) {
             *events.entry(event).or_default() += history.model.count(event);
         }
         seed += 1;
@@ -87,7 +87,9 @@ fn random_histories_with_accounts_add_up_and_have_each_event_once() {
 
 #[test]
 fn random_histories_with_changing_plans_have_the_right_limits_and_events() {
-    assert_allowed("the model of plans", 6_000, History::favour_plans);
+    const STEPS: u64 = 6_000;
+    let events = assert_allowed("the model of plans", STEPS, History::favour_plans);
+    assert_occurred(events, &Event::OF_PLANS, STEPS);
 }
 
 #[test]

@@ -50,10 +50,11 @@ pub(super) fn open_accounts<'a>(
         }
         let book = open.book;
         let stored_weight = open.weight;
-        let may_be_stale = open.may_lack_keys || context.may_have_stale_plan(charge);
+        let placement = (limit.name == adjust.limit).then(|| context.place(row, charge, &mut open));
+        let may_be_stale = open.needs_refresh || context.may_have_stale_plan(charge);
         let draft_of = |account| Draft::new(state, charge.policy, account, book).with_stale_plan(may_be_stale);
-        if limit.name == adjust.limit {
-            let period = match context.place(row, charge, &mut open) {
+        if let Some(placement) = placement {
+            let period = match placement {
                 Placement::Open => Some(open.account.newest_id()),
                 Placement::Ended(period) => Some(period),
                 Placement::Final if open.unresolved.is_some() => None,

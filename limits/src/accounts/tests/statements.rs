@@ -3,6 +3,7 @@
 mod lag;
 mod restores;
 mod survey;
+mod unknown_keys;
 
 use super::late::with_grace;
 use super::slips::{renamed, world_of_level_4, yearly};

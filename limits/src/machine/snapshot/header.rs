@@ -32,7 +32,7 @@ use crate::tables::policy_table::{KeptUntil, PolicyTable, StoredTable};
 use crate::tables::report_ids::{ReportIds, StoredReportIds};
 use crate::tables::reservation_table::{ReservationAdditions, ReservationTable, StoredReservations, StoredSpendings};
 use crate::tables::slot_queues::{SlotQueues, StoredSlotQueues};
-use crate::tables::statements::{Deletions, EndRanges, Statements};
+use crate::tables::statements::{Deletions, StalePlans, Statements};
 use crate::tables::withdrawals::{StoredWithdrawals, Withdrawals};
 
 #[derive(Serialize, Deserialize)]
@@ -80,7 +80,7 @@ pub(super) struct HeaderAdditions {
     #[serde(skip)]
     plan_lag: PlanLag,
     #[serde(skip)]
-    forgotten_plans: BTreeMap<PolicyId, EndRanges>,
+    stale_plans: BTreeMap<PolicyId, StalePlans>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -149,7 +149,7 @@ impl Header {
         register.peaks.since_raise = added.invoices.since_raise;
         let mut statements = added.invoices.statements;
         Arc::make_mut(&mut statements).deletions = added.deletions;
-        Arc::make_mut(&mut statements).forgotten_plans = added.forgotten_plans;
+        Arc::make_mut(&mut statements).stale_plans = added.stale_plans;
         let state = ReplicatedState {
             settings: self.settings,
             now: self.now,
@@ -229,7 +229,7 @@ pub(super) fn encode_header(state: &ReplicatedState, version: u8) -> Vec<u8> {
         header = codec::append(header, &state.statements.deletions);
         header = codec::append(header, &state.overrides.history().to_stored());
         header = codec::append(header, &state.withdrawals.to_stored());
-        header = codec::append(header, &(&state.plan_lag, &state.statements.forgotten_plans));
+        header = codec::append(header, &(&state.plan_lag, &state.statements.stale_plans));
     }
     header
 }
@@ -256,7 +256,7 @@ pub(super) fn decode_header(bytes: &[u8], version: u8) -> Result<(Header, Header
         (added.deletions, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
         (added.history, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
         (added.withdrawals, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
-        ((added.plan_lag, added.forgotten_plans), rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        ((added.plan_lag, added.stale_plans), rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
     }
     if rest.is_empty() { Ok((header, added)) } else { Err(SnapshotError::Content("extra bytes after the header")) }
 }

@@ -216,7 +216,8 @@ impl Account {
         has_ended && !self.can_change(tally, book, clock)
     }
 
-    fn stored_periods(&self) -> impl Iterator<Item = Tally> {
+    /// Copies, the oldest first.
+    pub fn stored_periods(&self) -> impl Iterator<Item = Tally> + use<> {
         self.stored.older().into_iter().chain([self.newest().clone()])
     }
 

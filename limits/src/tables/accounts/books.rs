@@ -215,6 +215,11 @@ impl AccountBook {
         self.retirements.closing.map(|closing| closing.date)
     }
 
+    /// The end of a period, and before it the date at which the book's retirement may cut it short.
+    pub fn possible_ends(&self, Bounds { start, end }: Bounds) -> impl Iterator<Item = u64> + use<> {
+        self.closes_at().filter(|date| start < *date && *date < end).into_iter().chain([end])
+    }
+
     /// The book once its limit has gone at this revision.
     fn retired(&self, revision: u64, keep_ns: u64, time: &EditTime) -> Self {
         let use_ends = time.now.after(keep_ns);

@@ -2,10 +2,13 @@
 //!
 //! The date can jump over an expiry, and the [pass](super::terms_pass) needs many log entries. A period may end meanwhile.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::closing::EndedPeriods;
 use super::{AccountClock, EndRange};
+use crate::policy::PolicyId;
 
 /// The earliest change that some accounts may not have stored.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -14,12 +17,18 @@ pub(crate) struct Lag {
     pub revision: u64,
     /// These keep their plans, because somebody may have invoiced them.
     pub(super) ended: EndedPeriods,
+    /// Those that it or a later change has concerned, itself or through an override.
+    policies: BTreeSet<PolicyId>,
 }
 
 impl Lag {
     /// For a change at the date of the `clock`.
-    pub fn new(revision: u64, clock: AccountClock<'_>) -> Self {
-        Self { revision, ended: EndedPeriods::at(clock) }
+    pub fn new(revision: u64, policies: BTreeSet<PolicyId>, clock: AccountClock<'_>) -> Self {
+        Self { revision, ended: EndedPeriods::at(clock), policies }
+    }
+
+    pub fn has_changed(&self, policy: PolicyId) -> bool {
+        self.policies.contains(&policy)
     }
 
     /// Its date in seconds. Like the dates of the history, it ignores that the date has been set back by less than a day.
@@ -32,9 +41,13 @@ impl Lag {
         EndRange::between(self.since(), clock.reached())
     }
 
-    fn merged(self, other: Self) -> Self {
-        let revision = self.revision.min(other.revision);
-        Self { revision, ended: if other.since() < self.since() { other.ended } else { self.ended } }
+    fn merged(mut self, other: Self) -> Self {
+        self.revision = self.revision.min(other.revision);
+        if other.since() < self.since() {
+            self.ended = other.ended;
+        }
+        self.policies.extend(other.policies);
+        self
     }
 }
 

@@ -21,6 +21,7 @@ use crate::log::spending::AccountKeys;
 use crate::policy::calendar::Bounds;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct Tally {
     /// Counted up within its account.
     number: u32,
@@ -46,6 +47,8 @@ pub(crate) struct Tally {
     announced: AnnouncedThresholds,
     /// The [keys](super::Account::keys) that its account had when it ended. `None` while they have not changed since.
     keys_at_end: Option<Box<Option<AccountKeys>>>,
+    /// Whether its plan had to be looked up while its keys were unknown, and so may be wrong.
+    has_lacked_keys: bool,
     /// Whether it became final when it was too old to be kept. It stays for one more period, so that it can be read.
     is_kept_longer: bool,
     /// Whether it was charged under an overflow.
@@ -91,6 +94,10 @@ impl Tally {
 
     pub fn is_kept_longer(&self) -> bool {
         self.is_kept_longer
+    }
+
+    pub fn has_lacked_keys(&self) -> bool {
+        self.has_lacked_keys
     }
 
     pub fn grace_set_backs(&self) -> Option<u32> {

@@ -193,6 +193,11 @@ impl OverrideTable {
         self.expiries.iter().take_while(move |(at, _)| Some(*at) <= until).filter_map(|(_, id)| self.definition(*id))
     }
 
+    /// Whether more have expired than [`Self::expire`] has marked so far.
+    pub(crate) fn has_unmarked_expiries(&self) -> bool {
+        self.expiring_until.is_some()
+    }
+
     /// Ends the effect of all overrides whose expiry the date has reached, for good.
     pub(crate) fn expire(&mut self, moment: Moment<'_>) {
         self.history.drop_outdated(moment.reached);

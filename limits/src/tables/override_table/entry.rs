@@ -117,6 +117,11 @@ impl OverrideEntry {
         self.halves().unwrap_or_default().0
     }
 
+    /// Whether the table had it at this revision already.
+    pub fn is_written_by(&self, revision: u64) -> bool {
+        self.metadata().is_some_and(|metadata| metadata.revision <= revision)
+    }
+
     /// `None` only for an entry from damaged bytes, which never enters a table.
     pub fn metadata(&self) -> Option<Metadata> {
         let (metadata, rest) = postcard::take_from_bytes(self.halves()?.1).ok()?;

@@ -64,9 +64,20 @@ impl Facts {
 
     /// Whether an override may apply to only some requests of a counter.
     pub fn splits_counters(&self, key: PolicyKey, policy: &Policy) -> bool {
-        let counted = policy.count_by.iter().filter(|key| policy.counts_each_value(key));
-        let on_counted: u64 = counted.map(|it| self.count(key, Fact::ConditionOn(digest(it.as_bytes())))).sum();
-        on_counted < self.count(key, Fact::Condition)
+        self.tests_more_than(key, policy, [].into_iter())
+    }
+
+    /// Whether an override has a condition on more than the values of a client and these distinct `others`.
+    pub fn tests_more_than<'a>(
+        &self,
+        key: PolicyKey,
+        policy: &'a Policy,
+        others: impl Iterator<Item = &'a str>,
+    ) -> bool {
+        let given =
+            policy.count_by.iter().map(String::as_str).filter(|key| policy.counts_each_value(key)).chain(others);
+        let on_given: u64 = given.map(|it| self.count(key, Fact::ConditionOn(digest(it.as_bytes())))).sum();
+        on_given < self.count(key, Fact::Condition)
     }
 
     /// See [`algorithm::life_ns`]; at least that of a bucket with any of the overrides.

@@ -77,6 +77,10 @@ impl VersionId {
         Self(end.saturating_mul(Self::PER_SECOND))
     }
 
+    fn last_at(end: u64) -> Self {
+        Self(Self::first_at(end).0.saturating_add(Self::PER_SECOND - 1))
+    }
+
     fn end(self) -> u64 {
         self.0 / Self::PER_SECOND
     }
@@ -143,7 +147,7 @@ impl History {
     /// Adds a version that has ended at this date.
     pub(super) fn add(&mut self, version: Version, end: u64) {
         let first = VersionId::first_at(end);
-        let last = self.versions.get_prev(&VersionId(first.0.saturating_add(VersionId::PER_SECOND - 1)));
+        let last = self.versions.get_prev(&VersionId::last_at(end));
         let id = last.map_or(first, |(last, _)| first.max(VersionId(last.0.saturating_add(1))));
         let Some(surplus) = self.index(id, &version, true) else { return };
         self.versions.insert(id, version);
@@ -256,8 +260,8 @@ impl History {
         span: RangeInclusive<u64>,
     ) -> impl DoubleEndedIterator<Item = VersionId> + use<'_> {
         let list = list.hash();
-        let to = VersionId(VersionId::first_at(*span.end()).0.saturating_add(VersionId::PER_SECOND - 1));
-        self.lists.range((list, VersionId::first_at(*span.start()))..=(list, to)).map(|(_, id)| *id)
+        let ids = (list, VersionId::first_at(*span.start()))..=(list, VersionId::last_at(*span.end()));
+        self.lists.range(ids).map(|(_, id)| *id)
     }
 
     /// The latest date in a span at which an override has ended that tested a key which its policy does not count by.
@@ -269,9 +273,7 @@ impl History {
     /// up to the revision [had begun in any case](super::Viewpoint::earlier_revision).
     pub(super) fn may_have_tested_other_keys(&self, policy: PolicyKey, time: u64, earlier_revision: u64) -> bool {
         let had_begun = |id| match self.versions.get(&id) {
-            Some(Version::Override { entry, since, .. }) => {
-                *since <= time || entry.metadata().is_some_and(|metadata| metadata.revision <= earlier_revision)
-            }
+            Some(Version::Override { entry, since, .. }) => *since <= time || entry.is_written_by(earlier_revision),
             _ => false,
         };
         let later = self.ended_in(&List::TestingOtherKeys(policy), time.saturating_add(1)..=u64::MAX);

@@ -38,6 +38,7 @@ pub(crate) use self::stored::StoredOverrides;
 use crate::base::date::Date;
 use crate::base::level::Level;
 use crate::base::time::ClusterTime;
+use crate::log::spending::AccountKeys;
 use crate::policy::conditions::{KeyValue, Specificity};
 use crate::policy::quota_override::{Overridden, OverrideId, QuotaOverride};
 use crate::policy::{Algorithm, Limit, Owner, PolicyId, PolicyKey};
@@ -167,6 +168,12 @@ impl OverrideTable {
     /// Whether an override of a policy may apply to only some requests of a counter.
     pub(crate) fn splits_counters(&self, row: &PolicyRow) -> bool {
         self.revision_of(row) > 0 && self.facts.splits_counters(row.key, &row.policy)
+    }
+
+    /// Whether an override of a policy has a condition on a key that it does not count by, and that is none of these.
+    pub(crate) fn tests_more_than(&self, row: &PolicyRow, keys: &AccountKeys) -> bool {
+        let others = keys.iter().map(|(key, _)| key).filter(|key| !row.policy.counts_each_value(key));
+        self.facts.tests_more_than(row.key, &row.policy, others)
     }
 
     /// The precedence of an override for a descriptor; `None` unless it matches.

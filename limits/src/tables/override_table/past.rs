@@ -93,7 +93,7 @@ impl OverrideTable {
     }
 
     /// From when until the end of a span no override has tested a key that the policy does not count by. 0 if none has in the span,
-    /// and `None` if one may have at its end. Only the latest edits of the policy are examined, like those that accounts replay.
+    /// and `None` if one may have at its end. After too many edits of the policy, the earlier versions count as testing.
     pub(crate) fn other_keys_untested_since(
         &self,
         row: &PolicyRow,
@@ -108,8 +108,9 @@ impl OverrideTable {
             return None;
         }
         let edits = self.history.policy_changes(row.key, *span.start()).rev().filter(|date| span.contains(date));
-        let by_edit = edits.take(EXAMINED_MAX).find(|date| split_at(date.saturating_sub(1)));
-        Some(by_edit.max(self.history.last_end_of_other_keys(row.key, span)).unwrap_or(0))
+        let by_edit =
+            edits.enumerate().find(|(count, date)| *count == EXAMINED_MAX || split_at(date.saturating_sub(1)));
+        Some(by_edit.map(|(_, date)| date).max(self.history.last_end_of_other_keys(row.key, span)).unwrap_or(0))
     }
 
     /// The present overrides that may match, and those that have ended after this time. Each has the seconds in which it is in force.
@@ -125,10 +126,9 @@ impl OverrideTable {
             let since = prepared.entry.metadata()?.in_force_since(reached);
             Some((&prepared.entry, since..prepared.expires_at().map_or(u64::MAX, Date::seconds)))
         });
-        present.chain(self.history.candidates_after(policy, entries, time)).map(move |(entry, span)| {
-            let is_earlier = entry.metadata().is_some_and(|metadata| metadata.revision <= earlier_revision);
-            (entry, if is_earlier { 0..span.end } else { span })
-        })
+        present
+            .chain(self.history.candidates_after(policy, entries, time))
+            .map(move |(entry, span)| (entry, if entry.is_written_by(earlier_revision) { 0..span.end } else { span }))
     }
 
     /// The dates within a span at which the policy has changed, or a matching override has begun or ended.

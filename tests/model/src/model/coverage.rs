@@ -24,6 +24,8 @@ pub enum Event {
     ReportUnderHigherPlan,
     PlanBeforeFirstRequest,
     PlanForgotten,
+    /// The plans that a client may have change while its account is unsure of its keys.
+    PlanChangesWithoutKeys,
     /// A period that is or was overdrawn has credit for some of what it has drawn.
     CreditCoversPart,
     /// A request is refused for its nonce, after one of its copies was charged or before.
@@ -43,6 +45,7 @@ impl Event {
         Self::PlanForgotten,
         Self::CreditCoversPart,
     ];
+    pub const OF_PLANS: [Self; 1] = [Self::PlanChangesWithoutKeys];
     pub const OF_LOCKOUTS: [Self; 17] = [
         Self::Block,
         Self::ShadowBlock,

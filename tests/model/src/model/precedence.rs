@@ -38,6 +38,9 @@ pub struct Selected {
     pub override_name: Option<String>,
 }
 
+/// The conditions and the priority of a plan, with its limit. An exemption has none.
+pub type Offer = (Vec<KeyMatch>, i32, Option<Limit>);
+
 pub fn keys_of(keys: &AccountKeys) -> Keys {
     keys.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
@@ -152,6 +155,20 @@ impl Model {
         let limits = self.limits(policy, winner.as_ref().map_or(Overridden::None, |it| it.overridden))?;
         let limit = limits.into_iter().find(|limit| limit.name == book.name)?;
         Some(Selected { limit, override_name: winner.map(|it| it.name) })
+    }
+
+    /// The policy's own plan, and those of the overrides that a client matches with some values of its other keys.
+    pub(super) fn offers(&self, book: &Book, client: &[String]) -> Vec<Offer> {
+        let policy = &self.policies[&book.policy];
+        let unknown = self.remembered_keys(policy);
+        let may_hold = |it: &KeyMatch| unknown.contains(&*it.key) || it.holds(value_in(book, client, None, &it.key));
+        let possible = self.candidates(policy).filter(|it| it.matches.iter().all(may_hold));
+        let plans = possible.map(|it| (it.matches, it.priority, it.overridden)).chain([(&[][..], 0, Overridden::None)]);
+        let offer = |(matches, priority, overridden): (&[KeyMatch], _, _)| {
+            let limit = self.limits(policy, overridden)?.into_iter().find(|limit| limit.name == book.name);
+            Some((matches.to_vec(), priority, limit))
+        };
+        plans.filter_map(offer).collect()
     }
 
     /// The limit that a request with these keys would have had in this second.

@@ -7,23 +7,23 @@ use proptest::test_runner::TestRunner;
 
 use super::*;
 use crate::accounts::tests::late::at;
-use crate::accounts::tests::terms::{keys, on_plan, price_list};
+use crate::accounts::tests::terms::{on_plan, price_list};
 use crate::log::resolved::Resolved;
 use crate::policy::quota_override::QuotaOverride;
 use crate::testing::quota_override;
 
 /// The pass takes four log entries for them.
-const CLIENTS: usize = 800;
-const TRIAL: u64 = 100_000;
+pub(super) const CLIENTS: usize = 800;
+pub(super) const TRIAL: u64 = 100_000;
 
-fn soft(limit: u64) -> Policy {
+pub(super) fn soft(limit: u64) -> Policy {
     let mut policy = billed(vec![Limit { soft: true, limit, ..monthly() }]);
     policy.options.accounts.as_mut().unwrap().grace_seconds = 3600 * 24;
     policy
 }
 
 /// For the clients whose names begin with this.
-fn trial(prefix: &str, limit: u64, expiry: &str) -> QuotaOverride {
+pub(super) fn trial(prefix: &str, limit: u64, expiry: &str) -> QuotaOverride {
     let mut trial = quota_override(prefix, "p", limit);
     trial.limits[0].name = "month".to_owned();
     trial.matches[0].value = ValueMatch::Prefix(prefix.to_owned());
@@ -53,7 +53,7 @@ impl World {
     }
 
     /// Continues from a snapshot.
-    fn finish_pass(&mut self) -> &mut Self {
+    pub(super) fn finish_pass(&mut self) -> &mut Self {
         assert!(self.machine.state.terms_pass.is_running());
         self.machine = StateMachine::decode(&self.bytes()).unwrap();
         assert!((0..20).any(|_| !self.advance(SECOND).machine.state.terms_pass.is_running()));
@@ -61,7 +61,7 @@ impl World {
     }
 
     /// One log entry in which the clients with these numbers report 5,000.
-    fn report_all(&mut self, clients: impl Iterator<Item = usize>, time: &str) {
+    pub(super) fn report_all(&mut self, clients: impl Iterator<Item = usize>, time: &str) {
         let mut commands: Vec<_> = clients.map(|id| self.command(&at(time, report(&id.to_string(), 5000)))).collect();
         // As a node does while more overrides expire with each entry.
         for command in &mut commands {
@@ -72,7 +72,7 @@ impl World {
     }
 
     /// How many periods have each `planLimit` and overage.
-    fn bills(&self, span: PeriodSpan) -> Vec<((u64, u64), usize)> {
+    pub(super) fn bills(&self, span: PeriodSpan) -> Vec<((u64, u64), usize)> {
         let mut counts = BTreeMap::new();
         let mut next = Some(AccountPosition::default());
         while let Some(position) = next {
@@ -169,95 +169,6 @@ fn trial_between_an_exemption_and_the_former_plan_counts_after_an_outage_too() {
     // A plan also covers the hour before it.
     world.report_all(0..1, "2027-03-31T19:30:00Z");
     assert_eq!(world.bills(span(MARCH)), [((1000, 0), 1)]);
-}
-
-/// For all who send a `code`, which no other override tests.
-fn promotion(expiry: &str) -> QuotaOverride {
-    QuotaOverride {
-        matches: vec![KeyMatch { key: "code".to_owned(), value: ValueMatch::Any }],
-        ..trial("x", TRIAL, expiry)
-    }
-}
-
-/// The same as an inline override.
-fn with_promotion(limit: u64) -> Policy {
-    let inline =
-        Override { matches: promotion("2027-05-01T00:00:00Z").matches, limits: soft(TRIAL).limits, priority: 0 };
-    Policy { overrides: vec![inline], ..soft(limit) }
-}
-
-/// Costs 1. Its `code` is too long for an account to remember.
-fn with_long_code(client: usize) -> Request {
-    let mut request = tokens(&client.to_string(), 1);
-    request.descriptors[0].entries.push(("code".into(), "x".repeat(300).into()));
-    request
-}
-
-impl World {
-    fn send_long_codes(&mut self, clients: usize) -> &mut Self {
-        self.send(vec![Command::SetCountersMax(100_000)]);
-        self.send((0..clients).map(|id| self.command(&with_long_code(id))).collect());
-        assert!(self.first_page().periods(PeriodSpan::Open).all(|(_, period)| keys(&period).is_none()));
-        assert_eq!(self.bills(PeriodSpan::Open), [((TRIAL, 0), clients)]);
-        self
-    }
-}
-
-#[test]
-fn account_that_does_not_know_its_keys_loses_its_plan_with_the_last_override_that_tests_them() {
-    for back in [None, Some("2027-03-31T23:45:00Z"), Some("2027-04-01T01:00:00Z")] {
-        let mut world = world(soft(1000));
-        // The earlier expiry of another override must not end the promotion.
-        world.put_overrides(vec![promotion("2027-03-31T22:00:00Z"), trial("other", TRIAL, "2027-03-31T12:00:00Z")]);
-        world.send_long_codes(2);
-        match back {
-            Some(back) => world.set_date(back),
-            None => _ = world.advance_to("2027-03-31T22:00:00Z").advance_to("2027-04-01T01:00:00Z"),
-        }
-        world.report_all(0..1, "2027-03-31T21:30:00Z");
-        world.report_all(1..2, "2027-03-31T23:30:00Z");
-        assert_eq!(world.advance(3 * DAY).bills(span(MARCH)), [((1000, 0), 1), ((1000, 4001), 1)], "{back:?}");
-    }
-}
-
-#[test]
-fn account_that_does_not_know_its_keys_keeps_its_plan_in_a_month_that_has_ended_before_the_override() {
-    let mut world = world(soft(1000));
-    world.put_overrides(vec![promotion("2027-04-01T00:30:00Z"), trial("other", TRIAL, "2027-03-31T12:00:00Z")]);
-    world.send_long_codes(1).set_date("2027-04-01T01:00:00Z");
-    assert_eq!(world.advance(3 * DAY).bills(span(MARCH)), [((TRIAL, 0), 1)]);
-}
-
-#[test]
-fn inline_override_that_is_removed_around_the_end_of_a_month_ends_on_time_for_accounts_without_keys() {
-    for (in_march, in_april, limit) in [(soft(2000), soft(3000), 2000), (with_promotion(2000), soft(3000), TRIAL)] {
-        let mut world = world(with_promotion(1000));
-        world.send_long_codes(CLIENTS).advance_to("2027-03-31T23:59:59Z").put(in_march);
-        world.pass(2 * SECOND).put(in_april);
-        assert_eq!(world.finish_pass().advance(3 * DAY).bills(span(MARCH)), [((limit, 0), CLIENTS)]);
-    }
-}
-
-#[test]
-fn inline_override_that_begins_in_april_leaves_march_to_accounts_without_keys() {
-    let mut world = world(with_promotion(1000));
-    world.send_long_codes(CLIENTS).put(soft(1000));
-    world.finish_pass().advance_to("2027-03-31T23:59:59Z").put(soft(2000));
-    world.pass(2 * SECOND).put(with_promotion(2000));
-    assert_eq!(world.finish_pass().bills(span(MARCH)), [((2000, 0), CLIENTS)]);
-}
-
-#[test]
-fn pass_for_an_earlier_edit_leaves_the_plan_that_long_keys_have_selected_since() {
-    let mut world = world(soft(1000));
-    world.send(vec![Command::SetCountersMax(100_000)]);
-    world.send((0..2 * CLIENTS).map(|id| world.command(&tokens(&format!("other-{id}"), 1))).collect());
-    world.advance_to("2027-03-31T23:59:50Z").put(soft(2000));
-    world.pass(2 * SECOND).put(with_promotion(2000));
-    world.pass(2 * SECOND);
-    world.send((0..100).map(|id| world.command(&with_long_code(id))).collect());
-    world.pass(10 * SECOND).put(soft(2000));
-    assert_eq!(world.finish_pass().bills(span(MARCH)), [((2000, 0), 2 * CLIENTS), ((TRIAL, 0), 100)]);
 }
 
 /// The clients whose bills are compared.

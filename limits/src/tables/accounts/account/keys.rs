@@ -3,7 +3,7 @@
 use super::Account;
 use super::stored::History;
 use crate::log::spending::{AccountKeys, ClientValues};
-use crate::tables::accounts::{AccountBook, AccountClock};
+use crate::tables::accounts::{AccountBook, AccountClock, Tally};
 
 impl Account {
     pub fn has_name(&self) -> bool {
@@ -65,6 +65,22 @@ impl Account {
     /// The weight that it would gain by keys that are longer than any before.
     pub fn key_growth(&self, book: &AccountBook) -> u64 {
         self.stored.key_growth(book)
+    }
+
+    /// Notes that the period with this number has [lacked its keys](Tally::has_lacked_keys). Returns whether that is new.
+    pub fn mark_unknown_keys(&mut self, number: u32) -> bool {
+        let is_due = |tally: &Tally| tally.number() == number && !tally.is_balance() && !tally.has_lacked_keys();
+        if is_due(self.newest()) {
+            self.stored.head_mut().newest.mark_unknown_keys();
+            return true;
+        }
+        let mark = |history: &mut History| history.older.iter_mut().find(|it| is_due(it)).map(Tally::mark_unknown_keys);
+        self.stored.try_change_history(mark).is_some()
+    }
+
+    /// The stored periods that have [lacked their keys](Tally::has_lacked_keys).
+    pub fn periods_that_lacked_keys(&self) -> impl Iterator<Item = Tally> {
+        self.stored_periods().filter(Tally::has_lacked_keys)
     }
 
     /// Sellers price a period by its keys, and a final period never changes.

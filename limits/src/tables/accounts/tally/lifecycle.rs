@@ -60,6 +60,10 @@ impl Tally {
         is_first
     }
 
+    pub(in crate::tables::accounts) fn mark_unknown_keys(&mut self) {
+        self.has_lacked_keys = true;
+    }
+
     /// For an ended period, when a later one begins. `grace_set_backs` is `None` if its grace is over.
     pub(in crate::tables::accounts) fn age(&mut self, grace_set_backs: Option<u32>, can_be_settled: bool) {
         self.is_kept_longer = false;

@@ -79,6 +79,8 @@ enum Extras {
     OverflowAndGrace(OverflowAndGrace),
     /// From feature level 6.
     WithFormerPlans(OverflowAndGrace, Box<FormerPlans>),
+    /// From feature level 6.
+    HasLackedKeys(OverflowAndGrace, Option<Box<FormerPlans>>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -100,6 +102,7 @@ impl StoredTerms {
             grace_set_backs: tally.grace_set_backs,
         };
         let extras = match &tally.former_plans {
+            plans if tally.has_lacked_keys => Extras::HasLackedKeys(fields, plans.clone()),
             Some(plans) => Extras::WithFormerPlans(fields, plans.clone()),
             None if tally.has_overflow || tally.grace_set_backs.is_some() => Extras::OverflowAndGrace(fields),
             None => Extras::None,
@@ -126,6 +129,11 @@ impl StoredTerms {
             Extras::OverflowAndGrace(fields) => fields,
             Extras::WithFormerPlans(fields, plans) => {
                 tally.former_plans = Some(plans);
+                fields
+            }
+            Extras::HasLackedKeys(fields, plans) => {
+                tally.former_plans = plans;
+                tally.has_lacked_keys = true;
                 fields
             }
         };

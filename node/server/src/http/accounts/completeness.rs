@@ -21,6 +21,7 @@ fn lost_name(reason: Lost) -> &'static str {
         Lost::DateSetBack => "date_set_back",
         Lost::Unnamed => "unnamed",
         Lost::PlanForgotten => "plan_forgotten",
+        Lost::KeysUnknown => "keys_unknown",
     }
 }
 
@@ -74,6 +75,10 @@ fn why_lost(reason: Lost, verdict: &Completeness) -> String {
              updated all accounts; compare planLimit and soft with your own records"
                 .to_owned()
         }
+        Lost::KeysUnknown => "an account did not know the keys that select its plan, so its period may have the wrong \
+                              plan; check planLimit and overage for each client whose own statement has this reason, \
+                              first in the rows that lack keys"
+            .to_owned(),
     }
 }
 

@@ -23,6 +23,7 @@ mod statements;
 mod states;
 mod trail;
 mod unbilled;
+mod unknown_keys;
 mod unused;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,6 +89,8 @@ pub struct Accounts {
     with_plain_counters: BTreeSet<PolicyName>,
     /// What the accounts remembered before the present command.
     keys_before: BTreeMap<CounterId, Remembered>,
+    /// The policies that have an account which is unsure of its keys.
+    without_keys: BTreeSet<PolicyId>,
     /// Of the policies in force.
     revisions: BTreeMap<PolicyId, u64>,
     unbilled: Unbilled,
@@ -198,6 +201,7 @@ impl Accounts {
         self.unbilled.follow(model);
         self.follow_date(model)?;
         self.note_final_periods();
+        self.follow_unknown_keys(model);
         self.pass_keys_on(model, applied.is_none());
         self.follow_plans(model);
         self.follow_payers(model);
@@ -207,6 +211,7 @@ impl Accounts {
         }
         let ended = self.follow_reservations(model, applied.is_some())?;
         self.follow_plans(model);
+        self.follow_unknown_keys(model);
         self.follow_reserved_credit(model);
         self.follow_retention(model);
         self.remove_unused(model);

@@ -10,7 +10,7 @@ use super::former_plans::FormerPlans;
 use super::marks::Marks;
 use crate::SECOND;
 use crate::model::Model;
-use crate::model::precedence::Keys;
+use crate::model::precedence::{Keys, Offer};
 
 /// Dates are in seconds.
 #[derive(Clone, Debug, Default)]
@@ -38,6 +38,11 @@ pub struct Period {
     pub is_past_grace: bool,
     /// What its account remembered when it ended.
     pub last_keys: Option<Keys>,
+    pub may_have_lacked_keys: bool,
+    /// While it is open and lacks keys that overrides test: the plans that its client may have.
+    pub offers: Option<Vec<Offer>>,
+    /// Whether those have changed, or a request has relied on the keys that it lacks.
+    pub may_have_wrong_plan: bool,
     pub amounts: Amounts,
     /// Whether it was charged under an overflow.
     pub has_overflow: bool,

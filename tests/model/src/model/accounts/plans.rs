@@ -33,6 +33,8 @@ pub struct RequestTerms {
     gives_keys: bool,
     /// Whether it brings new keys that the account has no room for. They are a change of keys nevertheless.
     lacks_room: bool,
+    /// Whether it is a report or an adjustment that may omit a key, and finds or leaves its account unsure of its keys.
+    is_guessed: bool,
     pub plan: Plan,
     pub calendar: Option<Calendar>,
     /// Whether the bounds of that calendar's present period are known. They are not if no keys select it.
@@ -134,7 +136,11 @@ impl Accounts {
     pub(super) fn terms(&self, model: &Model, line: &Line, sender: Sender) -> RequestTerms {
         let terms = self.terms_with_room(model, line, sender);
         let lacks_room = terms.keys.as_ref().is_some_and(|keys| self.lacks_room_for(model, line.key.1, keys));
-        RequestTerms { keys: terms.keys.filter(|_| !lacks_room), lacks_room, ..terms }
+        let named = line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).map_or_default(keys_of);
+        let omits_any = model.remembered_keys(&model.policies[&line.key.0]).iter().any(|key| !named.contains_key(*key));
+        let is_unsure = |account: &Account| account.keys.is_none() || terms.keys.is_none();
+        let is_guessed = sender != Sender::Check && omits_any && self.account(line.key.1).is_some_and(is_unsure);
+        RequestTerms { keys: terms.keys.filter(|_| !lacks_room), lacks_room, is_guessed, ..terms }
     }
 
     fn terms_with_room(&self, model: &Model, line: &Line, sender: Sender) -> RequestTerms {
@@ -148,6 +154,7 @@ impl Accounts {
             keys: line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).map(keys_of),
             gives_keys: line.terms.is_some(),
             lacks_room: false,
+            is_guessed: false,
             plan: Plan::of(&line.limit),
             calendar: line.limit.calendar.clone(),
             has_bounds: true,
@@ -295,7 +302,9 @@ impl Accounts {
         if terms.gives_keys {
             account.keys_revision = self.revisions[&account.book.policy];
         }
+        let is_guessed = terms.is_guessed && account.depends_on_keys(model);
         let open = Some(account.newest_mut()).filter(|period| !period.has_ended)?;
+        open.may_have_wrong_plan |= is_guessed;
         open.change_plan(terms.plan, changed_at);
         open.confirm_end(model);
         Some(open.serial)

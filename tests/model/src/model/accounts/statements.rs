@@ -281,11 +281,17 @@ impl Accounts {
             ensure(is_said, "a statement lacks the use of a deleted client", || format!("{selection:?}"))?;
         }
         for account in self.all.values().filter(|account| account.policy == page.policy().name && !account.is_gone) {
-            for period in account.periods.iter().filter(|period| period.is_doubtful) {
+            for period in account.periods.iter().filter(|period| period.end > 0) {
                 let closing = model.books[&account.book].closes_at.filter(|date| period.start < *date);
                 let end = closing.map_or(period.end, |date| date.min(period.end));
-                let is_said = !Selection::of(&account.book.name, end).verdict(page).lost.is_empty();
-                ensure(is_said, "a statement hides a restore or a wrong date", || format!("{period:?}"))?;
+                let is_said = || !Selection::of(&account.book.name, end).verdict(page).lost.is_empty();
+                let detail = || format!("{period:?}");
+                ensure(!period.is_doubtful || is_said(), "a statement hides a restore or a wrong date", detail)?;
+                ensure(!period.may_have_wrong_plan || is_said(), "a statement hides unknown keys", detail)?;
+                if period.may_have_lacked_keys {
+                    statements.note_cause(Lost::KeysUnknown, end);
+                    statements.note_cause(Lost::KeysUnknown, period.end);
+                }
             }
         }
         for (book, end) in self.unbilled.ended(model, &page.policy().name) {
@@ -308,7 +314,9 @@ impl Accounts {
                     self.with_plain_counters.contains(&page.policy().name)
                         || selection.after < self.unbilled.lacked_accounts_until(&page.policy().name)
                 }
-                Lost::Dropped | Lost::Deleted | Lost::DateSetBack => statements.has_cause(model, &selection, *reason),
+                Lost::Dropped | Lost::Deleted | Lost::DateSetBack | Lost::KeysUnknown => {
+                    statements.has_cause(model, &selection, *reason)
+                }
                 // The model has too few accounts for their update to outlast a log entry.
                 Lost::PlanForgotten => false,
             };

@@ -1,0 +1,64 @@
+//! Marks the periods whose plan had to be looked up while their account did not know the keys that overrides test.
+//!
+//! A check brings all its keys. A report, an adjustment and a change of the rules rely on those of the account. Without them the
+//! period may have the wrong plan, so its statement must not be complete. All dates are in seconds.
+
+use super::DecisionContext;
+use super::opening::OpenAccount;
+use crate::log::command::Charge;
+use crate::policy::PolicyId;
+use crate::tables::accounts::{Account, AccountBook, PeriodId, Tally};
+use crate::tables::override_table::Viewpoint;
+use crate::tables::policy_table::PolicyRow;
+
+impl DecisionContext<'_> {
+    /// Whether a request may lack a key that selects its client's plan.
+    #[cold]
+    pub(super) fn may_omit_keys(&self, row: &PolicyRow, charge: &Charge) -> bool {
+        let keys = charge.terms().and_then(|terms| terms.keys.as_ref());
+        // Without any, it may also have omitted a key that overrides tested at its time.
+        keys.is_none_or(|keys| keys.is_empty() || self.terms_source(row).tests_more_than(keys))
+    }
+
+    /// For a report or an adjustment that needs the plans of a period from a date on.
+    #[cold]
+    pub(super) fn mark_if_request_needs_keys(
+        &self,
+        row: &PolicyRow,
+        open: &mut OpenAccount<'_>,
+        period: PeriodId,
+        since: u64,
+    ) {
+        let account = &mut open.account;
+        let Some(tally) = account.period(period).filter(|_| self.level.catches_up_plans()) else { return };
+        let lacks_keys = open.is_plan_guessed || tally.keys(account.keys()).is_none();
+        if lacks_keys && self.needs_keys(row, account, &tally, since, 0) {
+            open.needs_refresh |= account.mark_unknown_keys(tally.number());
+        }
+    }
+
+    /// For the latest changes of a policy and its overrides. Returns whether any mark is new.
+    pub fn mark_if_change_needs_keys(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) -> bool {
+        let lag = self.plan_lag.get().filter(|lag| lag.has_changed(policy) && !account.has_ended_before(lag));
+        let Some((lag, row)) = lag.zip(self.table.row(policy)) else { return false };
+        let is_outdated = self.lacks_latest_keys(policy, account, book);
+        let mut has_new_mark = false;
+        for tally in account.stored_periods().filter(|tally| tally.end() > lag.since()) {
+            let lacks_keys =
+                tally.keys(account.keys()).is_none() || (is_outdated && tally.number() == account.newest().number());
+            if lacks_keys && self.needs_keys(row, account, &tally, lag.since(), lag.revision) {
+                has_new_mark |= account.mark_unknown_keys(tally.number());
+            }
+        }
+        has_new_mark
+    }
+
+    /// Whether an override has tested more than the values of an account's client, between a date and the end of its period.
+    fn needs_keys(&self, row: &PolicyRow, account: &Account, tally: &Tally, since: u64, earlier_revision: u64) -> bool {
+        let viewpoint = Viewpoint { reached: self.account_clock().reached(), earlier_revision };
+        let last = tally.end().saturating_sub(1).min(viewpoint.reached);
+        let since = since.min(last);
+        let untested_since = self.overrides.other_keys_untested_since(row, since..=last, viewpoint);
+        untested_since.is_none_or(|date| date > since) || self.terms_source(row).lacks_an_end(&account.client_values())
+    }
+}
