@@ -34,7 +34,7 @@ pub(crate) async fn bill(admin: &Client, last_invoice: SystemTime, end_of_month:
         println!("{:?} used {} tokens, {} beyond its plan", period.client, period.used, period.overage);
     }
     for reason in periods.lost() {
-        eprintln!("the list may lack periods: {reason}");
+        eprintln!("periods may be missing or wrong: {reason}");
     }
     Ok(())
 }

@@ -342,7 +342,7 @@ impl<E: ErrorType> Periods<E> {
         &self.completeness.pending
     }
 
-    /// Why the list may lack periods for good, in sentences like those of [`pending`](Self::pending).
+    /// Why periods may be missing or wrong for good, in sentences like those of [`pending`](Self::pending).
     pub fn lost(&self) -> &[String] {
         &self.completeness.lost
     }

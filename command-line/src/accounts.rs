@@ -38,8 +38,8 @@ pub struct AccountsFlags {
     /// Only so many periods, those nearest to their limits; at most 1000 [default: 20 in a table, otherwise all]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub top: Option<u16>,
-    /// For an invoice: print nothing and exit with 1 while these periods can still change. If periods may have been lost,
-    /// print the others and exit with 3
+    /// For an invoice: print nothing and exit with 1 while these periods can still change. If a period may be missing or
+    /// have the wrong plan, print the list and exit with 3
     #[arg(long, requires = "ended_by")]
     pub complete: bool,
     /// The adjustments instead of the periods. --ended-after and --ended-by select them by the end of their period,

@@ -1128,7 +1128,7 @@ test("a closed month is exported once it is final, and one that has lost a row s
   await administer("DELETE", "/v1/accounts/default/plans?key.team=late");
   const form = page.locator("#customers-statement");
   await form.getByLabel("Periods of").selectOption("monthly");
-  await exported(form, /It may lack a part of the periods .* deleted: /);
+  await exported(form, /Rows may be missing or wrong for the periods .* deleted: /);
   assert.deepEqual(await saved(2), ["default-plans-monthly-2027-03-incomplete.csv", head, metered]);
   assert.deepEqual(await tooWide(page), []);
   await assertAccessible(page);

@@ -31,10 +31,10 @@ paths:
         `endedAfter < end <= endedBy`. In UTC, March's period ends at midnight on 1 April, so March's invoice needs
         `endedAfter=2027-03-01T00:00:00Z&endedBy=2027-04-01T00:00:00Z`.
 
-        A list of ended periods is [complete](../accounts.md#statements) if no period is missing and none can still change. For an
-        invoice, send `complete=true`, so that you get 409 while periods can still change. Also check `lost` in the response: if
-        it has an entry, periods may be missing. Response headers repeat the fields `complete`, `pending` and `lost`, also for
-        CSV.
+        A list of ended periods is [complete](../accounts.md#statements) if no period is missing, none can still change, and
+        their plans are known. For an invoice, send `complete=true`, so that you get 409 while periods can still change. Also check
+        `lost` in the response: if it has an entry, periods may be missing or have the wrong plan. Response headers repeat the
+        fields `complete`, `pending` and `lost`, also for CSV.
 
         With `format=csv`, the list is streamed. Each key of the client has a column, such as `client.team`, followed by
         `name,unit,start,end,limit,granted,used,reserved,overage,final`. Client names are [escaped](../http.md#csv), so use JSON

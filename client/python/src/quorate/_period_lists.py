@@ -29,7 +29,7 @@ class Completeness:
         self.pending: tuple[str, ...] = ()
         """Why it is not complete yet. Each sentence begins with a stable reason and a colon, such as `not_final:`."""
         self.lost: tuple[str, ...] = ()
-        """Why it may lack periods for good, in sentences like those of `pending`."""
+        """Why periods may be missing or wrong for good, in sentences like those of `pending`."""
         self._all_were_complete = True
 
     def _add(self, page: Page) -> None:

@@ -62,7 +62,10 @@ impl Completeness {
 
     pub fn warn(&self) {
         let pending = self.pending.iter().map(|why| format!("the list is not complete yet: {why}"));
-        let lost = self.lost.iter().map(|why| format!("the list may lack periods, and waiting does not help: {why}"));
+        let lost = self
+            .lost
+            .iter()
+            .map(|why| format!("the list may lack periods or have wrong plans, and waiting does not help: {why}"));
         warn(&pending.chain(lost).collect::<Vec<_>>());
     }
 }

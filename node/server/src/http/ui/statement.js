@@ -68,7 +68,7 @@ async function exportMonth(policy, limit, month, timeZone) {
   if (isComplete(headers)) return { className: "soft", text: [`Saved ${nameOf(headers)}. It has all periods`, ...span] };
   // The header names the reasons, and only JSON explains them.
   const { lost = [headers.get("Quorate-Lost")] } = await ask(`${path}&limit=1`, undefined, signal).catch(() => ({}));
-  return { className: "warning", text: [`Saved ${nameOf(headers)}. It may lack a part of the periods`, ...span, ` ${lost.join(". ")}.`] };
+  return { className: "warning", text: [`Saved ${nameOf(headers)}. Rows may be missing or wrong for the periods`, ...span, ` ${lost.join(". ")}.`] };
 }
 
 /**
