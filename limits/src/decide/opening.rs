@@ -12,7 +12,7 @@ use crate::policy::calendar::{Bounds, Calendar};
 use crate::policy::quota_override::Overridden;
 use crate::policy::{Limit, PolicyId};
 use crate::tables::accounts::cover::PeriodPlan;
-use crate::tables::accounts::{Account, AccountBook, AccountClock};
+use crate::tables::accounts::{Account, AccountBook, AccountClock, PeriodId};
 use crate::tables::algorithm::CounterValue;
 use crate::tables::algorithm::calendar_window::{self, OpenWindow};
 use crate::tables::policy_table::PolicyRow;
@@ -101,6 +101,23 @@ impl DecisionContext<'_> {
             self.mark_if_request_needs_keys(target.row, open, open.account.newest_id(), self.account_clock().reached());
         }
         open
+    }
+
+    /// Marks a period that lacks its keys, if a report or an adjustment needs its plans from a date on.
+    #[cold]
+    pub(super) fn mark_if_request_needs_keys(
+        &self,
+        row: &PolicyRow,
+        open: &mut OpenAccount<'_>,
+        period: PeriodId,
+        since: u64,
+    ) {
+        let account = &mut open.account;
+        let Some(tally) = account.period(period).filter(|_| self.level.catches_up_plans()) else { return };
+        let lacks_keys = open.is_plan_guessed || tally.keys(account.keys()).is_none();
+        if lacks_keys && self.needs_keys(row, account, &tally, since, 0) {
+            open.needs_refresh |= account.mark_unknown_keys(tally.number());
+        }
     }
 
     fn load_or_create<'r>(&self, target: AccountTarget<'r, '_>, purpose: Purpose) -> Option<OpenAccount<'r>> {

@@ -4,10 +4,9 @@
 //! period may have the wrong plan, so its statement must not be complete. All dates are in seconds.
 
 use super::DecisionContext;
-use super::opening::OpenAccount;
 use crate::log::command::Charge;
 use crate::policy::PolicyId;
-use crate::tables::accounts::{Account, AccountBook, PeriodId, Tally};
+use crate::tables::accounts::{Account, AccountBook, Tally};
 use crate::tables::override_table::Viewpoint;
 use crate::tables::policy_table::PolicyRow;
 
@@ -18,23 +17,6 @@ impl DecisionContext<'_> {
         let keys = charge.terms().and_then(|terms| terms.keys.as_ref());
         // Without any, it may also have omitted a key that overrides tested at its time.
         keys.is_none_or(|keys| keys.is_empty() || self.terms_source(row).tests_more_than(keys))
-    }
-
-    /// For a report or an adjustment that needs the plans of a period from a date on.
-    #[cold]
-    pub(super) fn mark_if_request_needs_keys(
-        &self,
-        row: &PolicyRow,
-        open: &mut OpenAccount<'_>,
-        period: PeriodId,
-        since: u64,
-    ) {
-        let account = &mut open.account;
-        let Some(tally) = account.period(period).filter(|_| self.level.catches_up_plans()) else { return };
-        let lacks_keys = open.is_plan_guessed || tally.keys(account.keys()).is_none();
-        if lacks_keys && self.needs_keys(row, account, &tally, since, 0) {
-            open.needs_refresh |= account.mark_unknown_keys(tally.number());
-        }
     }
 
     /// For the latest changes of a policy and its overrides. Returns whether any mark is new.
@@ -54,7 +36,14 @@ impl DecisionContext<'_> {
     }
 
     /// Whether an override has tested more than the values of an account's client, between a date and the end of its period.
-    fn needs_keys(&self, row: &PolicyRow, account: &Account, tally: &Tally, since: u64, earlier_revision: u64) -> bool {
+    pub(super) fn needs_keys(
+        &self,
+        row: &PolicyRow,
+        account: &Account,
+        tally: &Tally,
+        since: u64,
+        earlier_revision: u64,
+    ) -> bool {
         let viewpoint = Viewpoint { reached: self.account_clock().reached(), earlier_revision };
         let last = tally.end().saturating_sub(1).min(viewpoint.reached);
         let since = since.min(last);
