@@ -30,8 +30,8 @@ export async function eventually(what, condition) {
   throw new Error(`timed out waiting until ${what}`);
 }
 
-// Python's and Go's tests, which may run at the same time, use higher ports, and so do outgoing connections.
-const unusedPorts = Array.from({ length: 5000 }, (_, index) => 10_000 + index);
+// `fetch` refuses some ports up to 10080. Python's and Go's tests, which may run at the same time, use those from 15000.
+const unusedPorts = Array.from({ length: 4900 }, (_, index) => 10_100 + index);
 
 /** Returns each port only once, because a test may rely on a port that stays closed. */
 function unusedPort() {
@@ -77,19 +77,31 @@ export async function startNode({ policies = [], isSecure = false } = {}) {
   const security = isSecure ? secure(directory, env) : {};
   const child = spawn(PROGRAM, { env: { ...env, STOP_WITH_STDIN: "true" }, stdio: ["pipe", "ignore", "inherit"] });
   const exited = once(child, "exit");
-  await eventually("the node is ready", async () => {
-    if (child.exitCode !== null) throw new Error(`${PROGRAM} exited with status ${child.exitCode}`);
-    return (await fetch(`http://127.0.0.1:${env.HEALTH_PORT}/ready`).catch(() => undefined))?.ok;
-  });
+  const stop = () => child.kill("SIGKILL") && exited;
   const adminUrl = `http://127.0.0.1:${env.ADMIN_PORT}`;
-  for (const each of policies) {
-    const put = { method: "PUT", body: JSON.stringify(each) };
-    const response = await fetch(`${adminUrl}/v1/policies/default/${each.metadata.name}`, put);
-    if (!response.ok) throw new Error(await response.text());
+  try {
+    await awaitReadiness(child, `http://127.0.0.1:${env.HEALTH_PORT}/ready`);
+    for (const each of policies) await putPolicy(adminUrl, each);
+  } catch (error) {
+    // A running node would keep the process of the failed test from ending.
+    await stop();
+    throw error;
   }
   const url = `${isSecure ? "https" : "http"}://127.0.0.1:${env.SERVER_PORT}`;
-  const stop = () => child.kill("SIGKILL") && exited;
   return { url, adminUrl, port: env.SERVER_PORT, directory, stop, ...security };
+}
+
+function awaitReadiness(child, url) {
+  return eventually(`${url} says that the node is ready`, async () => {
+    if (child.exitCode !== null) throw new Error(`${PROGRAM} exited with status ${child.exitCode}`);
+    return (await fetch(url).catch(() => undefined))?.ok;
+  });
+}
+
+async function putPolicy(adminUrl, policy) {
+  const put = { method: "PUT", body: JSON.stringify(policy) };
+  const response = await fetch(`${adminUrl}/v1/policies/default/${policy.metadata.name}`, put);
+  if (!response.ok) throw new Error(await response.text());
 }
 
 /** Writes a new `ca.crt`, and a node's files into `node`. */
