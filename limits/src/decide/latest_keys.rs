@@ -17,6 +17,8 @@ pub(super) struct LatestKeys {
     pub revision: u64,
     /// See [`Account::keys_since`].
     pub since: u64,
+    /// See [`Account::has_lost_keys`].
+    pub are_lost: bool,
     /// Whether that account is counted by fewer keys, so that many clients may inherit from it.
     pub is_shared: bool,
 }
@@ -34,12 +36,13 @@ impl DecisionContext<'_> {
         }
         account.set_keys_revision(latest.revision);
         self.drop_keys_without_room(policy, account, book);
+        account.set_keys_guessed(latest.are_lost);
         true
     }
 
-    /// Whether an account does not know its keys, or its client has since sent others that no account knows.
-    pub(super) fn lacks_latest_keys(&self, policy: PolicyId, account: &Account, book: &AccountBook) -> bool {
-        account.keys().is_none() || self.newer_keys(policy, account, book).is_some_and(|newer| newer.keys.is_none())
+    /// Whether an account has [lost its keys](Account::has_lost_keys), or its client has since sent others that no account knows.
+    pub(super) fn has_lost_latest_keys(&self, policy: PolicyId, account: &Account, book: &AccountBook) -> bool {
+        account.has_lost_keys() || self.newer_keys(policy, account, book).is_some_and(|newer| newer.are_lost)
     }
 
     #[inline(always)]
@@ -85,6 +88,7 @@ impl DecisionContext<'_> {
         // A key that has joined `countBy` would hide the client's own value.
         let is_remembered = |(key, _): &(&str, &str)| !row.policy.counts_each_value(key);
         let keys = latest.keys().and_then(|keys| AccountKeys::of(keys.iter().filter(is_remembered)));
-        Some(LatestKeys { keys, revision: latest.keys_revision(), since: latest.keys_since(), is_shared })
+        let are_lost = latest.has_lost_keys();
+        Some(LatestKeys { keys, revision: latest.keys_revision(), since: latest.keys_since(), are_lost, is_shared })
     }
 }

@@ -115,7 +115,7 @@ impl DecisionContext<'_> {
         let account = &mut open.account;
         let Some(tally) = account.period(period).filter(|_| self.level.catches_up_plans()) else { return };
         let lacks_keys = open.is_plan_guessed || tally.keys(account.keys()).is_none();
-        if lacks_keys && self.needs_keys(row, account, &tally, since, 0) {
+        if lacks_keys && self.has_tested_other_keys(row, account, &tally, since, 0) {
             open.needs_refresh |= account.mark_unknown_keys(tally.number());
         }
     }
@@ -164,7 +164,8 @@ impl DecisionContext<'_> {
         if is_merging {
             self.inherit_keys(charge.policy, &mut account, book);
         }
-        let has_lacked_keys = is_merging && self.lacks_latest_keys(charge.policy, &account, book);
+        let has_lost_keys = is_merging && self.has_lost_latest_keys(charge.policy, &account, book);
+        let has_lacked_keys = has_lost_keys || (is_merging && account.keys().is_none());
         let time = charge.time();
         let keys_before = time.and_then(|_| account.keys().cloned());
         let is_merged = take_keys(&mut account, row, charge, purpose, clock);
@@ -194,9 +195,13 @@ impl DecisionContext<'_> {
         if !keeps_plan {
             account.set_plan_since(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), keys_changed_at, clock);
         }
-        let is_plan_guessed =
-            (has_lacked_keys || (is_merging && account.keys().is_none())) && self.may_omit_keys(row, charge);
+        let are_keys_guessed = has_lost_keys && self.only_guesses_keys(row, charge);
+        let lacks_keys = has_lacked_keys || (is_merging && account.keys().is_none());
+        let is_plan_guessed = are_keys_guessed || (lacks_keys && self.may_omit_keys(row, charge));
         self.drop_keys_without_room(charge.policy, &mut account, book);
+        if charge.terms().is_some() {
+            account.set_keys_guessed(are_keys_guessed);
+        }
         let needs_refresh =
             time.is_some() && account.keys_revision() < row.revision && self.level.remembers_former_plans();
         // Only a new period needs the history.
@@ -259,7 +264,11 @@ impl DecisionContext<'_> {
         }
         let other_calendar = selected.calendar.as_ref().filter(|_| selected.calendar != limit.calendar).cloned();
         let lacks_keys = latest.as_ref().is_some_and(|latest| latest.keys.is_none() || keys.is_none());
-        let is_plan_guessed = lacks_keys && merges_keys(charge, purpose) && self.may_omit_keys(row, charge);
+        let is_merging = merges_keys(charge, purpose);
+        let has_lost_keys = is_merging && latest.as_ref().is_some_and(|latest| latest.are_lost);
+        let are_keys_guessed = has_lost_keys && self.only_guesses_keys(row, charge);
+        account.set_keys_guessed(are_keys_guessed);
+        let is_plan_guessed = are_keys_guessed || (lacks_keys && is_merging && self.may_omit_keys(row, charge));
         // Otherwise denied requests could create any number of accounts.
         let has_new_keys = latest.is_some_and(|latest| !latest.is_shared && latest.keys != keys);
         NewAccount { account, other_calendar, has_new_keys, is_plan_guessed }
@@ -292,6 +301,7 @@ impl DecisionContext<'_> {
         let clock = self.account_clock();
         account.complete_client(&open.account.client_values());
         account.set_keys(open.account.keys(), clock);
+        account.set_keys_guessed(open.account.are_keys_guessed());
         account.set_keys_revision(open.account.keys_revision());
         account.set_keys_since(open.account.keys_since());
         if !account.has_ended(clock) {

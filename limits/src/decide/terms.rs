@@ -162,7 +162,8 @@ impl TermsSource<'_> {
         let client = account.client_values();
         let override_for = |keys: &AccountKeys| self.override_for(book, &client, keys);
         let select_an_override = |keys| override_for(keys) != override_for(&AccountKeys::default());
-        account.keys().map_or_else(|| self.tests_other_keys(), select_an_override)
+        let sure_keys = account.keys().filter(|_| !account.are_keys_guessed());
+        sure_keys.map_or_else(|| self.tests_other_keys(), select_an_override)
     }
 
     fn override_for(&self, book: &AccountBook, client: &ClientValues, keys: &AccountKeys) -> Overridden {

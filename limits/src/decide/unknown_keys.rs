@@ -19,16 +19,24 @@ impl DecisionContext<'_> {
         keys.is_none_or(|keys| keys.is_empty() || self.terms_source(row).tests_more_than(keys))
     }
 
+    /// Whether the keys of a report or an adjustment are only a guess at lost ones: they may be incomplete, or from before the loss.
+    #[cold]
+    pub(super) fn only_guesses_keys(&self, row: &PolicyRow, charge: &Charge) -> bool {
+        let keys = charge.terms().and_then(|terms| terms.keys.as_ref());
+        let is_incomplete = keys.is_none_or(|keys| self.terms_source(row).tests_more_than(keys));
+        self.level.catches_up_plans() && (is_incomplete || charge.time().is_some())
+    }
+
     /// For the latest changes of a policy and its overrides. Returns whether any mark is new.
     pub fn mark_if_change_needs_keys(&self, policy: PolicyId, account: &mut Account, book: &AccountBook) -> bool {
         let lag = self.plan_lag.get().filter(|lag| lag.has_changed(policy) && !account.has_ended_before(lag));
         let Some((lag, row)) = lag.zip(self.table.row(policy)) else { return false };
-        let is_outdated = self.lacks_latest_keys(policy, account, book);
+        let has_lost_keys = self.has_lost_latest_keys(policy, account, book);
         let mut has_new_mark = false;
         for tally in account.stored_periods().filter(|tally| tally.end() > lag.since()) {
             let lacks_keys =
-                tally.keys(account.keys()).is_none() || (is_outdated && tally.number() == account.newest().number());
-            if lacks_keys && self.needs_keys(row, account, &tally, lag.since(), lag.revision) {
+                tally.keys(account.keys()).is_none() || (has_lost_keys && tally.number() == account.newest().number());
+            if lacks_keys && self.has_tested_other_keys(row, account, &tally, lag.since(), lag.revision) {
                 has_new_mark |= account.mark_unknown_keys(tally.number());
             }
         }
@@ -36,7 +44,7 @@ impl DecisionContext<'_> {
     }
 
     /// Whether an override has tested more than the values of an account's client, between a date and the end of its period.
-    pub(super) fn needs_keys(
+    pub(super) fn has_tested_other_keys(
         &self,
         row: &PolicyRow,
         account: &Account,

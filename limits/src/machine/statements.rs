@@ -26,6 +26,23 @@ pub(super) fn raise(state: &mut ReplicatedState, level: Level) {
     if !before.marks_all_running_periods() && level.marks_all_running_periods() {
         note_unrecorded_restore(state);
     }
+    if before.remembers_terms() && !before.catches_up_plans() && level.catches_up_plans() {
+        note_unrecorded_edits(state);
+    }
+}
+
+/// Accounts without keys may have missed changes of their plan, of which the level before has kept no record. So the raise counts
+/// as an edit of every policy.
+fn note_unrecorded_edits(state: &mut ReplicatedState) {
+    let policies = state.table.rows_with_books().map(|(policy, _)| policy).collect();
+    follow_edits(state, policies);
+}
+
+fn follow_edits(state: &mut ReplicatedState, policies: BTreeSet<PolicyId>) {
+    if !policies.is_empty() {
+        note_edit(state, policies);
+        state.terms_pass.start();
+    }
 }
 
 fn begin_statements(state: &mut ReplicatedState) {
@@ -118,10 +135,7 @@ pub(super) fn follow_policies(state: &mut ReplicatedState, before: &PolicyTable)
         Arc::make_mut(&mut statements).bound_gone_policies(table, clock);
     }
     state.statements = statements;
-    if !edited.is_empty() {
-        note_edit(state, edited);
-        state.terms_pass.start();
-    }
+    follow_edits(state, edited);
 }
 
 /// Follows a change of the books that a policy had in this `row`.

@@ -200,12 +200,8 @@ fn report_that_omits_the_unknown_keys_leaves_a_new_month_or_limit_in_doubt() {
 fn report_that_names_all_tested_keys_ends_the_doubt_and_one_that_omits_any_does_not() {
     for (tests_region, lost) in [(false, vec![]), (true, vec![Lost::KeysUnknown])] {
         let mut world = World::without_keys();
-        let mut regional = QuotaOverride { name: trial("y", 5, LATER).name, ..promotion(LATER) };
-        regional.matches[0].key = "region".to_owned();
-        world.advance_to("2027-04-02T00:00:00Z").put_overrides(tests_region.then_some(regional).into_iter().collect());
-        let mut with_code = report("0", 5);
-        with_code.descriptors[0].entries.push(("code".into(), "short".into()));
-        world.decision(&with_code);
+        world.advance_to("2027-04-02T00:00:00Z").put_overrides(tests_region.then(regional).into_iter().collect());
+        world.decision(&with_short_code(report("0", 5)));
         assert_eq!(world.advance_to("2027-05-03T00:00:00Z").lost(APRIL), lost);
     }
 }
@@ -271,4 +267,98 @@ fn override_on_a_key_that_comes_and_goes_during_the_pass_leaves_no_old_plan_unno
     world.pass(SECOND).put(with_promotion(2000));
     world.pass(2 * SECOND).put(soft(2000));
     assert_eq!(world.finish_pass().lost(MARCH), [Lost::KeysUnknown]);
+}
+
+fn with_short_code(mut request: Request) -> Request {
+    request.descriptors[0].entries.push(("code".into(), "short".into()));
+    request
+}
+
+/// For all who send a `region`.
+fn regional() -> QuotaOverride {
+    let mut regional = QuotaOverride { name: trial("y", 5, LATER).name, ..promotion(LATER) };
+    regional.matches[0].key = "region".to_owned();
+    regional
+}
+
+#[test]
+fn reports_that_omit_lost_keys_leave_every_month_in_doubt_until_a_check_brings_them() {
+    let edits: [fn(&mut World); 3] = [
+        |_| (),
+        |world| world.put(billed(vec![renamed(monthly())])),
+        |world| {
+            assert!(world.admits(&with_short_code(tokens("0", 1))));
+            world.put(billed(vec![renamed(monthly())]));
+            assert!(world.admits(&with_long_code(tokens("0", 1))));
+            world.put(soft(1000));
+        },
+    ];
+    for (index, edit) in edits.into_iter().enumerate() {
+        for incomplete in [report("0", 5), with_short_code(report("0", 5))] {
+            let mut world = World::without_keys();
+            world.put_overrides(vec![regional()]);
+            edit(&mut world);
+            world.advance_to("2027-04-02T00:00:00Z").decision(&incomplete);
+            world.advance_to("2027-05-02T00:00:00Z").decision(&incomplete);
+            assert!(world.advance_to("2027-06-02T00:00:00Z").admits(&tokens("0", 1)));
+            world.decision(&incomplete);
+            world.advance_to("2027-07-03T00:00:00Z");
+            assert_eq!([world.lost(MAY), world.lost(["06-01", "07-01"])], [vec![Lost::KeysUnknown], vec![]], "{index}");
+        }
+    }
+}
+
+#[test]
+fn guessed_keys_still_choose_the_plan() {
+    let mut world = World::without_keys();
+    world.put_overrides(vec![regional()]);
+    world.decision(&with_short_code(report("0", 5)));
+    world.advance_to("2027-04-02T00:00:00Z").decision(&report("0", 5));
+    assert_eq!(world.advance_to("2027-05-03T00:00:00Z").bills(span(APRIL)), [((TRIAL, 0), 1)]);
+    world.assert_keys_unknown_in(APRIL);
+}
+
+#[test]
+fn late_report_may_be_older_than_the_lost_keys_and_ends_no_doubt() {
+    let mut world = World::without_keys();
+    world.advance(SECOND).report_at("2027-03-30T11:00:00Z", with_short_code(report("0", 5)));
+    world.advance_to("2027-04-02T00:00:00Z").decision(&report("0", 5));
+    world.advance_to("2027-05-03T00:00:00Z").assert_keys_unknown_in(MARCH);
+    world.assert_keys_unknown_in(APRIL);
+}
+
+#[test]
+fn check_ends_the_doubt_of_later_months_even_if_it_charges_nothing_or_is_denied() {
+    for (amount, is_admitted) in [(0, true), (2000, false)] {
+        let mut world = world(billed(vec![monthly()]));
+        world.put_overrides(vec![promotion(LATER)]);
+        assert!(world.admits(&with_long_code(tokens("0", 1))));
+        world.advance_to("2027-04-02T00:00:00Z").decision(&report("0", 5));
+        assert_eq!(world.advance_to("2027-05-02T00:00:00Z").admits(&tokens("0", amount)), is_admitted);
+        world.decision(&report("0", 5));
+        world.advance_to("2027-06-03T00:00:00Z");
+        assert_eq!([world.lost(APRIL), world.lost(MAY)], [vec![Lost::KeysUnknown], vec![]], "{amount}");
+    }
+}
+
+#[test]
+fn client_from_before_keys_that_only_reports_is_in_doubt_only_at_first() {
+    let mut world = world_of_level(INVOICES - 1, with_promotion(1000));
+    assert!(world.admits(&report("0", 5)));
+    world.raise(LATEST);
+    assert_eq!(world.advance_to("2027-04-03T00:00:00Z").lost(MARCH), []);
+    assert!(world.admits(&report("0", 5)));
+    assert!(world.advance_to("2027-05-02T00:00:00Z").admits(&report("0", 5)));
+    world.advance_to("2027-06-03T00:00:00Z");
+    assert_eq!([world.lost(APRIL), world.lost(MAY)], [vec![Lost::KeysUnknown], vec![]]);
+}
+
+#[test]
+fn raise_leaves_an_open_month_without_keys_in_doubt_because_its_plan_may_have_changed_before() {
+    let mut world = world_of_level(INVOICES, soft(1000));
+    world.put_overrides(vec![promotion(LATER)]);
+    assert!(world.send_long_codes(1).admits(&tokens("known", 1)));
+    world.put_overrides(vec![QuotaOverride { limits: trial("x", 5, LATER).limits, ..promotion(LATER) }]);
+    world.advance(3600 * SECOND).raise(LATEST);
+    world.advance_to("2027-04-03T00:00:00Z").assert_keys_unknown_in(MARCH);
 }

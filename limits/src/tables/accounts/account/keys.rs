@@ -39,6 +39,22 @@ impl Account {
         }
     }
 
+    /// Whether reports or adjustments have replaced keys that it had lost, so that the present ones may be incomplete or outdated.
+    /// They still choose its plan.
+    pub fn are_keys_guessed(&self) -> bool {
+        self.stored.are_keys_guessed()
+    }
+
+    /// Must follow each request that gives it keys.
+    pub fn set_keys_guessed(&mut self, are_guessed: bool) {
+        self.stored.set_keys_guessed(are_guessed && self.keys().is_some());
+    }
+
+    /// Whether it could not store the keys of a request, and has not got sure ones since. An account from before keys has lost none.
+    pub fn has_lost_keys(&self) -> bool {
+        self.are_keys_guessed() || (self.keys().is_none() && self.keys_revision() > 0)
+    }
+
     /// The date in seconds since which its keys are known to hold.
     pub fn keys_since(&self) -> u64 {
         self.stored.keys_since()

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | 4 | the weight, the [`Head`], the client, the older periods |
 //! | 5 | the weight, 0, the [`Head`], the newest period's [`StoredTerms`], the [`StoredKeys`], the client, the older periods, their terms |
-//! | 6 | the same, with a second 0 while the account is [provisional](StoredAccount::is_provisional) |
+//! | 6 | the same, with a second 0 while the account is [provisional](StoredAccount::is_provisional), and a 2 before guessed keys |
 //!
 //! A head begins with the number of its book, which is never 0, so the bytes show their format. Older periods that come from
 //! format 4 have no terms until one of them is written again.
@@ -32,6 +32,8 @@ const KEY_BYTES_MIN: usize = 32;
 const WITH_TERMS: u8 = 0;
 /// May follow that.
 const PROVISIONAL: u8 = 0;
+/// May precede the keys, which begin with 0 or 1.
+const GUESSED_KEYS: u8 = 2;
 
 /// What every decision reads.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -57,6 +59,8 @@ pub(super) struct Head {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 struct StoredKeys {
     known: Option<AccountKeys>,
+    #[serde(skip)]
+    are_guessed: bool,
     /// The revision of the policy when a request last gave the account keys.
     revision: u64,
     /// Since when they are known to hold, in seconds; 0 if they have always been empty. Older requests leave them alone.
@@ -147,6 +151,7 @@ impl StoredAccount {
         let mut keys = StoredKeys::default();
         if has_terms {
             take_terms(&mut rest).ok()?.add_to(&mut head.newest);
+            keys.are_guessed = take_kind(&mut rest, GUESSED_KEYS);
             keys.known = take_keys(&mut rest).ok()?;
             keys.revision = take_long_number(&mut rest).ok()?;
             keys.since = take_long_number(&mut rest).ok()?;
@@ -243,7 +248,11 @@ impl StoredAccount {
             if self.is_provisional {
                 bytes.push(PROVISIONAL);
             }
-            codec::append_to(&mut bytes, &(head, StoredTerms::of(&head.newest), &self.keys));
+            codec::append_to(&mut bytes, &(head, StoredTerms::of(&head.newest)));
+            if self.keys.are_guessed {
+                bytes.push(GUESSED_KEYS);
+            }
+            codec::append_to(&mut bytes, &self.keys);
         } else {
             codec::append_to(&mut bytes, head);
         }
@@ -297,6 +306,15 @@ impl StoredAccount {
     pub fn set_keys(&mut self, keys: Option<AccountKeys>) {
         self.keys.known = keys;
         self.is_encoded = false;
+    }
+
+    pub fn are_keys_guessed(&self) -> bool {
+        self.keys.are_guessed
+    }
+
+    pub fn set_keys_guessed(&mut self, are_guessed: bool) {
+        self.is_encoded &= self.keys.are_guessed == are_guessed;
+        self.keys.are_guessed = are_guessed;
     }
 
     pub fn keys_since(&self) -> u64 {

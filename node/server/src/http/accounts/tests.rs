@@ -449,6 +449,20 @@ async fn report_says_whether_it_was_recorded_or_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn statement_of_a_client_whose_report_omits_its_lost_keys_says_keys_unknown() {
+    let shop = Shop::at_level(feature_level::LATEST, plans()).await;
+    ok(&shop.post("/v1/check", &format!("org=a plan={}", "x".repeat(300)), json!({})).await);
+    ok(&shop.post("/v1/check", "org=b plan=pro", json!({})).await);
+    for (org, reasons) in [("a", vec!["keys_unknown"]), ("b", vec![])] {
+        shop.report(&format!("org={org}"), 5).await;
+        let statement = shop.list(&format!("?endedBy=2200-01-01T00:00:00Z&key.org={org}")).await;
+        let sentences = statement["lost"].as_array().into_iter().flatten();
+        let said: Vec<_> = sentences.map(|it| it.as_str().unwrap().split_once(": ").unwrap().0).collect();
+        assert_eq!(said, reasons, "{statement}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn report_whose_plan_is_forgotten_is_refused_and_counted() {
     let mut spec = plans();
     spec["accounts"]["grace"] = "1h".into();

@@ -56,6 +56,8 @@ struct Account {
     client: Vec<String>,
     /// The keys that it remembers; `None` if it is unsure of them.
     keys: Option<Keys>,
+    /// Whether they have replaced lost keys, and may be incomplete or older than those.
+    are_keys_guessed: bool,
     /// The date in seconds since which they are known to hold.
     keys_since: u64,
     /// The revision of its policy when a request last gave it keys.

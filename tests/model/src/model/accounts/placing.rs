@@ -149,6 +149,7 @@ impl Accounts {
             policy: model.policies[&line.key.0].name.clone(),
             client: line.client(),
             keys: terms.keys.clone(),
+            are_keys_guessed: terms.are_keys_guessed,
             keys_since: if tests_keys || has_keys { terms.since } else { 0 },
             keys_revision: self.revisions[&line.key.0],
             periods: Vec::new(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_limits::feature_level::EVERYDAY;
 use quorate_limits::{Calendar, CounterId, Date};
 
 use super::figures::Plan;
@@ -18,6 +19,7 @@ const PREPAID_KEY_BYTES: usize = 32;
 #[derive(Clone)]
 pub struct Remembered {
     keys: Option<Keys>,
+    are_lost: bool,
     revision: u64,
     since: u64,
     /// By how many keys the account is counted.
@@ -29,6 +31,8 @@ pub struct Remembered {
 pub struct RequestTerms {
     /// What the account remembers afterwards; `None` if it is unsure.
     pub keys: Option<Keys>,
+    /// Whether those replace lost keys, although they may be incomplete or older.
+    pub are_keys_guessed: bool,
     /// False if the account is unsure and the request has no keys either, or if the request is older than the keys.
     gives_keys: bool,
     /// Whether it brings new keys that the account has no room for. They are a change of keys nevertheless.
@@ -139,8 +143,20 @@ impl Accounts {
         let named = line.terms.as_ref().and_then(|terms| terms.keys.as_ref()).map_or_default(keys_of);
         let omits_any = model.remembered_keys(&model.policies[&line.key.0]).iter().any(|key| !named.contains_key(*key));
         let is_unsure = |account: &Account| account.keys.is_none() || terms.keys.is_none();
-        let is_guessed = sender != Sender::Check && omits_any && self.account(line.key.1).is_some_and(is_unsure);
-        RequestTerms { keys: terms.keys.filter(|_| !lacks_room), lacks_room, is_guessed, ..terms }
+        let may_guess = sender != Sender::Check && model.feature_level >= EVERYDAY;
+        let guesses_keys = may_guess && (omits_any || terms.time.is_some()) && self.has_lost_keys(model, line);
+        let is_guessed = guesses_keys || (may_guess && omits_any && self.account(line.key.1).is_some_and(is_unsure));
+        let keys = terms.keys.filter(|_| !lacks_room);
+        RequestTerms { are_keys_guessed: guesses_keys && keys.is_some(), keys, lacks_room, is_guessed, ..terms }
+    }
+
+    /// Whether the keys that a client has sent last could not be stored.
+    fn has_lost_keys(&self, model: &Model, line: &Line) -> bool {
+        let account = self.account(line.key.1);
+        let latest = model.book_of(line).and_then(|book| self.latest_keys(model, &book, &line.client()));
+        account.is_some_and(Account::has_lost_keys)
+            || latest
+                .is_some_and(|latest| latest.are_lost && account.is_none_or(|it| it.keys_revision < latest.revision))
     }
 
     fn terms_with_room(&self, model: &Model, line: &Line, sender: Sender) -> RequestTerms {
@@ -155,6 +171,7 @@ impl Accounts {
             gives_keys: line.terms.is_some(),
             lacks_room: false,
             is_guessed: false,
+            are_keys_guessed: false,
             plan: Plan::of(&line.limit),
             calendar: line.limit.calendar.clone(),
             has_bounds: true,
@@ -260,6 +277,7 @@ impl Accounts {
         for (id, latest) in newer.collect::<Vec<_>>() {
             let account = self.all.get_mut(&id).unwrap();
             account.set_keys(model, latest.keys.as_ref());
+            account.are_keys_guessed = latest.are_lost;
             account.keys_since = account.keys_since.max(latest.since);
             account.keys_revision = latest.revision;
             self.keys_before
@@ -274,6 +292,7 @@ impl Accounts {
         let listed = self.all.iter().filter(|(id, account)| !account.is_gone || is_back(**id));
         let remembered = |it: &Account| Remembered {
             keys: it.keys.clone(),
+            are_lost: it.has_lost_keys(),
             revision: it.keys_revision,
             since: it.keys_since,
             counted_by: it.book.keys.len(),
@@ -295,6 +314,7 @@ impl Accounts {
         let account = self.all.get_mut(&id).filter(|account| !account.is_gone)?;
         let changed_at = terms.time.filter(|_| account.keys != terms.keys).map_or(model.today(), |time| time - 1);
         account.set_keys(model, terms.keys.as_ref());
+        account.are_keys_guessed = terms.are_keys_guessed;
         account.keys_since = terms.time.filter(|_| terms.dates_keys).unwrap_or(account.keys_since);
         if terms.lacks_room {
             account.keys_since = model.today();

@@ -13,7 +13,7 @@ impl Account {
         let [with_keys, without] =
             [self.keys.as_ref(), None].map(|keys| model.override_for(&self.book, &self.client, keys));
         with_keys != without
-            || (self.keys.is_none() && !model.remembered_keys(&model.policies[&self.book.policy]).is_empty())
+            || (self.is_unsure() && !model.remembered_keys(&model.policies[&self.book.policy]).is_empty())
     }
 
     fn is_unused(&self) -> bool {
