@@ -198,7 +198,7 @@ impl<'a> DecisionContext<'a> {
         let plan = open.account.newest().plan();
         let is_stored = stored.has_ended(self.account_clock()) || stored.newest().plan() == plan;
         stored.keys() != open.account.keys()
-            || stored.are_keys_guessed()
+            || stored.are_keys_guessed() != open.account.are_keys_guessed()
             || (!is_stored && self.terms_source(row).resolve(&stored, open.book).plan != plan)
     }
 }

@@ -63,8 +63,9 @@ impl Accounts {
     fn changes_terms(&self, model: &Model, line: &Line) -> bool {
         let terms = self.terms(model, line, Sender::Check);
         // An account whose period has ended stores only the keys.
-        self.account(line.key.1)
-            .is_some_and(|it| it.keys != terms.keys || (it.open().is_some() && it.plan(model) != terms.plan))
+        self.account(line.key.1).is_some_and(|it| {
+            it.keys != terms.keys || it.are_keys_guessed || (it.open().is_some() && it.plan(model) != terms.plan)
+        })
     }
 
     /// Whether the denial cuts the client off by this account. A balance that never had credit is no part of its overflow here.
