@@ -195,12 +195,12 @@ impl DecisionContext<'_> {
         if !keeps_plan {
             account.set_plan_since(terms.map_or(PeriodPlan::of(limit), |terms| terms.plan), keys_changed_at, clock);
         }
-        let are_keys_guessed = has_lost_keys && self.only_guesses_keys(row, charge);
         let lacks_keys = has_lacked_keys || (is_merging && account.keys().is_none());
-        let is_plan_guessed = are_keys_guessed || (lacks_keys && self.may_omit_keys(row, charge));
+        let is_plan_guessed = (has_lost_keys && self.may_differ_from_lost_keys(row, charge))
+            || (lacks_keys && self.may_omit_keys(row, charge));
         self.drop_keys_without_room(charge.policy, &mut account, book);
         if charge.terms().is_some() {
-            account.set_keys_guessed(are_keys_guessed);
+            account.set_keys_guessed(has_lost_keys && self.level.catches_up_plans());
         }
         let needs_refresh =
             time.is_some() && account.keys_revision() < row.revision && self.level.remembers_former_plans();
@@ -266,11 +266,12 @@ impl DecisionContext<'_> {
         let lacks_keys = latest.as_ref().is_some_and(|latest| latest.keys.is_none() || keys.is_none());
         let is_merging = merges_keys(charge, purpose);
         let has_lost_keys = is_merging && latest.as_ref().is_some_and(|latest| latest.are_lost);
-        let are_keys_guessed = has_lost_keys && self.only_guesses_keys(row, charge);
-        account.set_keys_guessed(are_keys_guessed);
-        let is_plan_guessed = are_keys_guessed || (lacks_keys && is_merging && self.may_omit_keys(row, charge));
+        account.set_keys_guessed(has_lost_keys && self.level.catches_up_plans());
+        let is_plan_guessed = (has_lost_keys && self.may_differ_from_lost_keys(row, charge))
+            || (lacks_keys && is_merging && self.may_omit_keys(row, charge));
+        let confirms = |latest: &LatestKeys| latest.are_lost && !is_merging && keys.is_some();
         // Otherwise denied requests could create any number of accounts.
-        let has_new_keys = latest.is_some_and(|latest| !latest.is_shared && latest.keys != keys);
+        let has_new_keys = latest.is_some_and(|latest| !latest.is_shared && (latest.keys != keys || confirms(&latest)));
         NewAccount { account, other_calendar, has_new_keys, is_plan_guessed }
     }
 

@@ -19,12 +19,10 @@ impl DecisionContext<'_> {
         keys.is_none_or(|keys| keys.is_empty() || self.terms_source(row).tests_more_than(keys))
     }
 
-    /// Whether the keys of a report or an adjustment are only a guess at lost ones: they may be incomplete, or from before the loss.
+    /// Whether a report or an adjustment cannot stand in for lost keys: its own may be incomplete, or from before the loss.
     #[cold]
-    pub(super) fn only_guesses_keys(&self, row: &PolicyRow, charge: &Charge) -> bool {
-        let keys = charge.terms().and_then(|terms| terms.keys.as_ref());
-        let is_incomplete = keys.is_none_or(|keys| self.terms_source(row).tests_more_than(keys));
-        self.level.catches_up_plans() && (is_incomplete || charge.time().is_some())
+    pub(super) fn may_differ_from_lost_keys(&self, row: &PolicyRow, charge: &Charge) -> bool {
+        charge.time().is_some() || self.may_omit_keys(row, charge)
     }
 
     /// For the latest changes of a policy and its overrides. Returns whether any mark is new.

@@ -197,7 +197,7 @@ fn report_that_omits_the_unknown_keys_leaves_a_new_month_or_limit_in_doubt() {
 }
 
 #[test]
-fn report_that_names_all_tested_keys_ends_the_doubt_and_one_that_omits_any_does_not() {
+fn report_that_names_all_tested_keys_leaves_its_month_complete_and_one_that_omits_any_does_not() {
     for (tests_region, lost) in [(false, vec![]), (true, vec![Lost::KeysUnknown])] {
         let mut world = World::without_keys();
         world.advance_to("2027-04-02T00:00:00Z").put_overrides(tests_region.then(regional).into_iter().collect());
@@ -328,12 +328,24 @@ fn late_report_may_be_older_than_the_lost_keys_and_ends_no_doubt() {
 }
 
 #[test]
+fn report_while_no_override_tests_a_lost_key_ends_no_doubt() {
+    let mut world = World::without_keys();
+    world.put_overrides(vec![trial("x", 5, LATER)]);
+    world.advance(SECOND).decision(&report("0", 5));
+    world.put_overrides(vec![promotion(LATER)]);
+    world.advance_to("2027-04-02T00:00:00Z").decision(&report("0", 5));
+    world.advance_to("2027-05-03T00:00:00Z").assert_keys_unknown_in(APRIL);
+}
+
+#[test]
 fn check_ends_the_doubt_of_later_months_even_if_it_charges_nothing_or_is_denied() {
-    for (amount, is_admitted) in [(0, true), (2000, false)] {
+    let cases = [(0, true), (2000, false)].into_iter().flat_map(|case| [(case, monthly()), (case, renamed(monthly()))]);
+    for ((amount, is_admitted), limit) in cases {
         let mut world = world(billed(vec![monthly()]));
         world.put_overrides(vec![promotion(LATER)]);
         assert!(world.admits(&with_long_code(tokens("0", 1))));
         world.advance_to("2027-04-02T00:00:00Z").decision(&report("0", 5));
+        world.advance_to("2027-04-30T00:00:00Z").put(billed(vec![limit]));
         assert_eq!(world.advance_to("2027-05-02T00:00:00Z").admits(&tokens("0", amount)), is_admitted);
         world.decision(&report("0", 5));
         world.advance_to("2027-06-03T00:00:00Z");

@@ -40,7 +40,7 @@ impl Account {
     }
 
     /// Whether reports or adjustments have replaced keys that it had lost, so that the present ones may be incomplete or outdated.
-    /// They still choose its plan.
+    /// They still choose its plan. Only a check confirms them: a report may omit a key while no override tests it.
     pub fn are_keys_guessed(&self) -> bool {
         self.stored.are_keys_guessed()
     }

@@ -31,7 +31,7 @@ pub struct Remembered {
 pub struct RequestTerms {
     /// What the account remembers afterwards; `None` if it is unsure.
     pub keys: Option<Keys>,
-    /// Whether those replace lost keys, although they may be incomplete or older.
+    /// Whether those replace lost keys, and do not come from a check.
     pub are_keys_guessed: bool,
     /// False if the account is unsure and the request has no keys either, or if the request is older than the keys.
     gives_keys: bool,
@@ -144,8 +144,9 @@ impl Accounts {
         let omits_any = model.remembered_keys(&model.policies[&line.key.0]).iter().any(|key| !named.contains_key(*key));
         let is_unsure = |account: &Account| account.keys.is_none() || terms.keys.is_none();
         let may_guess = sender != Sender::Check && model.feature_level >= EVERYDAY;
-        let guesses_keys = may_guess && (omits_any || terms.time.is_some()) && self.has_lost_keys(model, line);
-        let is_guessed = guesses_keys || (may_guess && omits_any && self.account(line.key.1).is_some_and(is_unsure));
+        let guesses_keys = may_guess && self.has_lost_keys(model, line);
+        let is_guessed = (guesses_keys && (omits_any || terms.time.is_some()))
+            || (may_guess && omits_any && self.account(line.key.1).is_some_and(is_unsure));
         let keys = terms.keys.filter(|_| !lacks_room);
         RequestTerms { are_keys_guessed: guesses_keys && keys.is_some(), keys, lacks_room, is_guessed, ..terms }
     }
@@ -239,7 +240,10 @@ impl Accounts {
         let book = model.book_of(line).filter(|_| line.has_accounts && has_room && self.account(line.key.1).is_none());
         book.is_some_and(|book| {
             let latest = self.latest_keys(model, &book, &line.client()).filter(|it| it.counted_by == book.keys.len());
-            latest.is_some_and(|latest| latest.keys != self.terms(model, line, sender).keys)
+            latest.is_some_and(|latest| {
+                let keys = self.terms(model, line, sender).keys;
+                latest.keys != keys || (latest.are_lost && sender == Sender::Check && keys.is_some())
+            })
         })
     }
 
