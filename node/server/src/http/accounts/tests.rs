@@ -451,7 +451,7 @@ async fn report_says_whether_it_was_recorded_or_repeated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn statement_of_a_client_whose_report_omits_its_lost_keys_says_keys_unknown() {
     let shop = Shop::at_level(feature_level::LATEST, plans()).await;
-    ok(&shop.post("/v1/check", &format!("org=a plan={}", "x".repeat(300)), json!({})).await);
+    ok(&shop.post("/v1/check", &format!("org=a plan={}", "x".repeat(256)), json!({})).await);
     ok(&shop.post("/v1/check", "org=b plan=pro", json!({})).await);
     for (org, reasons) in [("a", vec!["keys_unknown"]), ("b", vec![])] {
         shop.report(&format!("org={org}"), 5).await;
