@@ -331,10 +331,12 @@ fn late_report_may_be_older_than_the_lost_keys_and_ends_no_doubt() {
 fn report_while_no_override_tests_a_lost_key_ends_no_doubt() {
     let mut world = World::without_keys();
     world.put_overrides(vec![trial("x", 5, LATER)]);
-    world.advance(SECOND).decision(&report("0", 5));
-    world.put_overrides(vec![promotion(LATER)]);
+    // Only a report that begins a month gives the account its empty keys.
     world.advance_to("2027-04-02T00:00:00Z").decision(&report("0", 5));
-    world.advance_to("2027-05-03T00:00:00Z").assert_keys_unknown_in(APRIL);
+    world.put_overrides(vec![promotion(LATER)]);
+    world.advance_to("2027-05-02T00:00:00Z").decision(&report("0", 5));
+    world.advance_to("2027-06-03T00:00:00Z").assert_keys_unknown_in(APRIL);
+    world.assert_keys_unknown_in(MAY);
 }
 
 #[test]
