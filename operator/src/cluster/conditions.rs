@@ -32,7 +32,7 @@ enum Quorum {
     NoLeader,
     /// Too few voters respond to elect a leader.
     Lost,
-    /// No member responds to the operator, or the leader does not.
+    /// No member responds to the operator, the leader does not, or too few voters have responded to the leader.
     Unknown,
 }
 
@@ -138,8 +138,13 @@ pub(super) fn healthy_voters(membership: &Membership) -> usize {
 
 fn quorum(state: &ClusterState) -> Quorum {
     if let Some(membership) = &state.membership {
-        let met = 2 * healthy_voters(membership) > membership.voters().count();
-        return if met { Quorum::Met } else { Quorum::Lost };
+        let is_majority = |count: usize| 2 * count > membership.voters().count();
+        // A node leads only while a majority acknowledges it. So the others may have missed just one question, for example
+        // because new keys have closed their connections. If they are gone, it stops leading within seconds.
+        if !is_majority(membership.voters().filter(|voter| voter.reachable).count()) {
+            return Quorum::Unknown;
+        }
+        return if is_majority(healthy_voters(membership)) { Quorum::Met } else { Quorum::Lost };
     }
     if state.pods.values().all(|pod| pod.node.is_none()) {
         return if state.bootstrap.is_none() { Quorum::NotBootstrapped } else { Quorum::Unknown };
@@ -228,19 +233,25 @@ impl Evaluation<'_> {
                 Some(self.finding(condition, status, Reason::QuorumLost, &self.with_cause(self.missing_voters())))
             }
             Quorum::NoLeader => Some(self.finding(condition, status, Reason::NoLeader, "")),
-            Quorum::Unknown => Some(self.finding(condition, Unknown, Reason::Unreachable, self.why_unreachable())),
+            Quorum::Unknown => Some(self.finding(condition, Unknown, Reason::Unreachable, &self.why_unreachable())),
             Quorum::Met | Quorum::NotBootstrapped => None,
         }
     }
 
-    fn why_unreachable(&self) -> &'static str {
-        if self.state.knows_leader {
-            "the cluster has a leader, but it does not answer the operator"
+    fn why_unreachable(&self) -> String {
+        if self.state.membership.is_some() {
+            format!(
+                "the leader reports that {}. If that lasts, check the network between the pods",
+                self.missing_voters()
+            )
+        } else if self.state.knows_leader {
+            "the cluster has a leader, but it does not answer the operator".to_owned()
         } else if self.state.is_operator_outside {
             "no pod answers the operator, which runs outside this Kubernetes cluster: the pods' NetworkPolicy does not \
              admit it to their admin port. Add a policy that does"
+                .to_owned()
         } else {
-            ""
+            String::new()
         }
     }
 
@@ -271,7 +282,7 @@ impl Evaluation<'_> {
         }
         let reason = self.plan.reason;
         if reason == Reason::NoLeader && self.quorum == Quorum::Unknown {
-            return self.finding(Progressing, True, Reason::Unreachable, self.why_unreachable());
+            return self.finding(Progressing, True, Reason::Unreachable, &self.why_unreachable());
         }
         let status = if reason.conditions().contains(&(Progressing, True)) { True } else { False };
         let encrypted = self.encrypted();

@@ -140,6 +140,10 @@ impl Evaluation<'_> {
                  `kubectl quorate restore {cluster} -f FILE` instead."
             ),
             Quorum::NoLeader => "The member can be replaced once there is a leader.".to_owned(),
+            // The leader has the data, so nothing must be restored.
+            Quorum::Unknown if self.state.knows_leader => {
+                "The member can be replaced once the condition `QuorumHealthy` is `True`.".to_owned()
+            }
             Quorum::NotBootstrapped | Quorum::Unknown => {
                 let pods = self.state.pods_of_used_claims();
                 if pods > self.plan.pods.or(self.state.replicas).unwrap_or(0) {

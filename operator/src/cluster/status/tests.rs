@@ -311,6 +311,28 @@ fn missing_leader_with_a_majority_is_not_a_lost_quorum() {
 }
 
 #[test]
+fn leader_whose_voters_miss_one_question_has_not_lost_its_quorum() {
+    let mut scene = ObservedCluster::running();
+    for follower in [0, 2] {
+        let member = &mut scene.leader().members[follower];
+        member.reachable = false;
+        member.lag = None;
+    }
+    let findings = scene.update_at(0).findings;
+    assert!(findings.iter().all(|it| it.reason != Reason::QuorumLost), "{findings:?}");
+    for condition in [Ready, QuorumHealthy, Degraded] {
+        let finding = findings.iter().find(|it| it.condition == condition).unwrap();
+        assert_eq!((finding.status, finding.reason), (ConditionStatus::Unknown, Reason::Unreachable));
+        assert!(finding.message.contains("missing: edge-0, edge-2"), "{finding:?}");
+    }
+
+    let member = &mut scene.leader().members[0];
+    member.reachable = true;
+    member.lag = Some(5000);
+    assert!(scene.conditions().contains(&(QuorumHealthy, ConditionStatus::False, Reason::QuorumLost)));
+}
+
+#[test]
 fn ready_pods_that_do_not_respond_are_reported_as_unreachable() {
     let mut scene = ObservedCluster::running().leaderless(&[0, 1, 2]);
     scene.before = ObservedCluster::running().update_at(0).status;

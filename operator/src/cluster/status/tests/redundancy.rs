@@ -39,6 +39,15 @@ impl ObservedCluster {
 }
 
 #[test]
+fn dead_machine_is_no_reason_to_restore_while_there_is_a_leader() {
+    let mut scene = ObservedCluster::running().with_dead_machine();
+    scene.leader().members[0].reachable = false;
+    scene.assert_degraded(0, &["True NodeDown", "can be replaced once"]);
+    let text = scene.text_at(Degraded, 0);
+    assert!(!text.contains("restore") && !text.contains("recover"), "{text}");
+}
+
+#[test]
 fn dead_machine_is_named_with_its_remedy_also_during_a_rollout() {
     let cause = "pod edge-2 is on node c, which is down";
     for scene in [ObservedCluster::running(), ObservedCluster::replacing()].map(ObservedCluster::with_dead_machine) {
